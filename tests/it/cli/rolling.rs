@@ -153,7 +153,7 @@ fn deploy_and_crash_loop_do_not_keep_a_change_out() {
 
 #[test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-fn turn_that_is_cut_short_halts_the_rollout_until_a_new_instance_passes() {
+fn next_instance_tries_after_a_turn_is_cut_short() {
     let (_node, shell) = start_shop();
     let app = "import os, socket, sys, time
 while os.environ['DB_POOL'] == '30' and not os.path.exists('database'): time.sleep(0.1)
@@ -169,12 +169,10 @@ while True: server.accept()[0].close()";
         start $ONE; start $OTHER; fleet state=current 2
         $TENURE put shop/db/pool 30; fleet state=changing 1
         hung=$($TENURE discover rolling.shop | sed -n 's/^[^ 	]*:\([0-9]*\).*state=changing.*/\1/p')
-        sleep 1; kill $hung; wait $hung; fleet 'revision=2 state=held' 1
-        $TENURE discover rolling.shop --rollout shop/ --wait 2s 2>said; [ $? = 8 ] || exit 2
-        grep -q ":$hung was cut short" said && grep -q 'put one of its values again' said || exit 3
-        touch database; start $THIRD
-        $TENURE discover rolling.shop --rollout shop/ --wait 30s && fleet state=current 2"#;
-    let ports = format!("ONE={} OTHER={} THIRD={}", free_port(), free_port(), free_port());
+        sleep 1; kill $hung; wait $hung; fleet state=changing 1
+        touch database
+        $TENURE discover rolling.shop --rollout shop/ --wait 30s && fleet state=current 1"#;
+    let ports = format!("ONE={} OTHER={}", free_port(), free_port());
     shell.run_script(&format!("{ports}{FLEET}{script}")).assert_success();
 }
 
@@ -436,16 +434,14 @@ async fn four_of_five_instances_always_serve_behind_nginx() {
             let at = wait_for_a_turn(&api, &instances).await;
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
             Command::new("kill").args([signal, &instances[at].id().unwrap().to_string()]).status().await.unwrap();
-            eventually("the others hold back", TIMEOUT, async || {
-                list_states(&api).await.iter().map(|(_, state)| state).eq(["held"; 4])
-            })
-            .await;
-            // Its successor tries the change again. The good one then reaches all, and the one that hangs fails.
+            instances[at].wait().await.unwrap();
+            eventually("its program has ended", TIMEOUT, async || fetch(ports[at]).await.is_none()).await;
+            // The next instance tries the change. The good one then reaches all, and the one that hangs fails.
             instances[at] = start(ports[at]);
             wait_for_fleet(&api, &ports, "70", usize::from(pool == "0")).await;
         }
     };
-    require_service_during(proxy, &ports, 0, stop_in_turn).await;
+    require_service_during(proxy, &ports, 1, stop_in_turn).await;
 
     // By the time the first instance crashes, the second has begun its turn.
     let crash_late = async {

@@ -81,7 +81,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             never = Box::pin(registry.keep_registered()) => match never {},
             never = Box::pin(turn.hold_while_wanted(&self.wants_turn, &self.has_turn)) => match never {},
         };
-        self.planner.borrow_mut().on_stop();
+        self.planner.borrow_mut().on_stop(&self.view.borrow());
         if self.planner.borrow().plan_departure(&self.view.borrow()) != self.view.borrow().record
             || *self.has_turn.borrow()
         {
@@ -251,11 +251,10 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             self.fleet.note("waiting with the change until more of the other instances are healthy");
         }
         if self.held_by.replace(held_by.clone()) != held_by
-            && let Some(Halt { instance, candidate, why, is_cut_short, .. }) = held_by
+            && let Some(Halt { instance, candidate, why, .. }) = held_by
         {
             let revision = describe_revision(candidate.change.revision);
-            let cause = if is_cut_short { "its turn was cut short" } else { "it failed" };
-            self.fleet.note(&format!("not taking {revision}, because {cause} on {instance}: {why}"));
+            self.fleet.note(&format!("not taking {revision}, because it failed on {instance}: {why}"));
         }
         let pause = if waits_for_others { POLL_INTERVAL } else { self.fleet.args.ttl };
         self.next_fetch.set(if is_idle { Duration::MAX } else { host_time().saturating_add(pause) });

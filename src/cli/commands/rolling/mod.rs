@@ -1,8 +1,8 @@
 //! `--rolling`: the instances of a service take a change in turns, and fall back if it leaves them unhealthy.
 //!
 //! The fleet shares a semaphore (`turn`), a registration for each instance (`status`), and one durable `record` of what
-//! was tried. The `planner` decides from those and the program's `health`, and `instance` carries that out. For
-//! whoever `wait`s, `verdict` decides.
+//! was tried, which also counts the `tries`. The `planner` decides from those and the program's `health`, and `instance`
+//! carries that out. For whoever `wait`s, `verdict` decides.
 //!
 //! This module must not know whether a `version` is an environment or a file.
 
@@ -14,6 +14,7 @@ mod planner;
 mod record;
 mod registry;
 mod status;
+mod tries;
 mod turn;
 mod verdict;
 mod version;

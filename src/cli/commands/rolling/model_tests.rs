@@ -5,7 +5,7 @@
 //! Rules 1 and 2 are checked after every step against `Truth`, which follows the programs and not the record.
 
 use super::planner::{Access, Plan, Planner, Rules};
-use super::record::{Record, View};
+use super::record::{Halt, Record, View};
 use super::status::{Peer, ProcessId, State};
 use super::verdict::{Question, judge};
 use super::version::{Change, Origin, Version};
@@ -75,6 +75,7 @@ fn identify(version: &Version<usize>) -> ChangeId {
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Truth {
     Passed,
+    /// It only takes a pass back.
     CutShort,
     Failed {
         /// Only a try that begins after this step can prove it again.
@@ -177,6 +178,8 @@ struct Fleet {
     /// The values that have reached everybody at some time.
     good_values: BTreeSet<usize>,
     halt_count: usize,
+    /// How many instances were killed with each change, or stopped while they tried it.
+    interruptions: BTreeMap<ChangeId, u64>,
 }
 
 impl Fleet {
@@ -282,10 +285,11 @@ impl Fleet {
     }
 
     fn depart(&mut self, mut host: Host) {
+        *self.interruptions.entry(host.change()).or_default() += u64::from(host.current_try.is_some());
         if host.current_try.is_some() && host.planner.time_to_settle(self.now).is_none() {
             host.end_try(Truth::CutShort);
         }
-        host.planner.on_stop();
+        host.planner.on_stop(&self.store);
         host.planner.on_fetched(&self.store);
         self.store.record = host.planner.plan_departure(&self.store);
         self.learn_endings(&mut host, usize::MAX);
@@ -298,6 +302,7 @@ impl Fleet {
     }
 
     fn kill(&mut self, host: Host) {
+        *self.interruptions.entry(host.change()).or_default() += 1;
         self.expiries.push((self.now + TTL, host));
         self.restarts.push(self.now);
     }
@@ -323,13 +328,10 @@ impl Fleet {
                 (_, Truth::Passed) => Truth::Passed,
                 (Some(Truth::Failed { .. }), _) => continue,
                 _ if !is_evidence => continue,
-                (former, Truth::Failed { .. }) => Truth::Failed {
-                    step: self.steps,
-                    only_on: (former != Some(&Truth::CutShort)).then_some(host.process),
-                },
+                (_, Truth::Failed { .. }) => Truth::Failed { step: self.steps, only_on: Some(host.process) },
                 (_, Truth::CutShort) => Truth::CutShort,
             };
-            self.halt_count += usize::from(truth != Truth::Passed);
+            self.halt_count += usize::from(matches!(truth, Truth::Failed { .. }));
             self.truths.insert(change, truth);
             let proven = self.hosts.iter_mut().filter(|other| truth == Truth::Passed && other.change() == change);
             proven.filter_map(|other| other.current_try.as_mut()).for_each(|own| own.is_unproven = false);
@@ -454,7 +456,7 @@ impl Fleet {
             |other: &&Host| other.current_try.is_some() || (other.program.is_some() && !other.planner.has_settled());
         let down = self.hosts.iter().filter(is_down).count() as u64;
         assert!(down < self.rules.at_once, "rule 2: {down} instances are down already: {}", self.describe());
-        let truth = self.truths.get(&change).filter(|truth| **truth != Truth::Passed);
+        let truth = self.truths.get(&change).filter(|truth| matches!(truth, Truth::Failed { .. }));
         assert!(
             truth.is_none(),
             "rule 2: an instance that serves takes {change:?} after {truth:?}: {}",
@@ -622,6 +624,15 @@ impl Fleet {
         self.restarts.is_empty() && self.hosts.iter().all(runs_it)
     }
 
+    fn has_no_try_left(&self) -> bool {
+        let change = identify(&self.read_at(self.revision));
+        let is_used_up = |halt: &Halt| halt.candidate.change.revision == change.0 && halt.why.contains("tries");
+        let has_failed = self.store.list_halts().iter().any(is_used_up);
+        let lost = self.interruptions.get(&change).copied().unwrap_or(0);
+        assert!(!has_failed || lost >= 3 * self.rules.at_once, "failed after {lost} tries: {}", self.describe());
+        has_failed
+    }
+
     fn run_until_all_have_newest(&mut self, what: &str) {
         self.run_until(what, |fleet| fleet.do_all_run(|value| value == fleet.newest().value));
     }
@@ -658,6 +669,7 @@ fn create_fleet(seed: u64) -> Fleet {
         truths: BTreeMap::new(),
         good_values: BTreeSet::new(),
         halt_count: 0,
+        interruptions: BTreeMap::new(),
     }
 }
 
@@ -709,12 +721,65 @@ fn run_seed(seed: u64) -> usize {
         (0..fleet.below(6)).for_each(|_| fleet.tick());
         fleet.outdated = fleet.hosts.iter().map(|host| host.process).collect();
     }
+    let is_done =
+        |fleet: &Fleet| fleet.find_good() == Some(fleet.read_at(fleet.revision)) && fleet.ask("") == (true, true);
     fleet.run_until("done with a good change", |fleet| {
-        fleet.outdated.is_empty()
-            && fleet.find_good() == Some(fleet.read_at(fleet.revision))
-            && fleet.ask("") == (true, true)
+        fleet.outdated.is_empty() && (is_done(fleet) || fleet.has_no_try_left())
     });
     halt_count
+}
+
+/// Returns fleets of twelve instances for each slot, all on their first values, and with only these faults.
+fn start_fleets(faults: &[Fault]) -> impl Iterator<Item = Fleet> {
+    (0..12).filter(|seed| seed % 4 != 3).map(move |seed| {
+        let mut fleet = Fleet { faults: faults.iter().copied().collect(), ..create_fleet(seed) };
+        // As by default, a liveness probe is much quicker.
+        fleet.rules.healthy_within = 3 * LIVENESS_LIMIT;
+        (0..12 * fleet.rules.at_once).for_each(|_| fleet.join());
+        fleet.run_until("started", |fleet| fleet.find_good().is_some() && fleet.do_all_run(|value| value == 0));
+        fleet
+    })
+}
+
+#[test]
+fn change_that_gets_its_instances_killed_or_stopped_fails_and_is_given_up() {
+    for behaviour in [Behaviour::ExhaustsMemory, Behaviour::Hangs] {
+        for mut fleet in start_fleets(&[Fault::LivenessProbes]) {
+            fleet.write(behaviour);
+            fleet.run_until("out of tries", Fleet::has_no_try_left);
+            fleet.run_until("back on the good values", |fleet| fleet.do_all_run(|value| value == 0));
+        }
+    }
+}
+
+#[test]
+fn lost_host_does_not_fail_a_good_change_however_many_instances_it_had() {
+    for (mut fleet, lost) in start_fleets(&[]).zip([1, 8].into_iter().cycle()) {
+        fleet.write(Behaviour::Works);
+        let has_it = |host: &Host| host.planner.running_version().value == 1;
+        fleet.run_until("under way", |fleet| fleet.hosts.iter().filter(|host| has_it(host)).count() >= lost);
+        for (delay, host) in (0..).zip(Vec::from_iter(fleet.hosts.extract_if(.., |host| has_it(host)))) {
+            fleet.kill(host);
+            // Each registration has been renewed at its own moment.
+            fleet.expiries.last_mut().unwrap().0 += TICK * (delay % 4);
+        }
+        fleet.run_until("done", |fleet| fleet.find_good().is_some_and(|good| good.value == 1));
+        assert!(!fleet.has_no_try_left());
+    }
+}
+
+#[test]
+fn restored_values_that_crash_later_do_not_reach_everybody() {
+    for mut fleet in start_fleets(&[]) {
+        let (configuration, record) = (fleet.newest().clone(), fleet.store.record.clone());
+        fleet.write(Behaviour::Works);
+        fleet.run_until("done", |fleet| fleet.find_good().is_some_and(|good| good.value == 1));
+        fleet.behaviours[0] = Behaviour::CrashesLater;
+        fleet.restore(Backup { configuration, record, truths: BTreeMap::new() });
+        (0..200).for_each(|_| fleet.tick());
+        let untouched = fleet.hosts.iter().filter(|host| host.planner.running_version().value == 1).count() as u64;
+        assert!(untouched >= 6 * fleet.rules.at_once, "only {untouched} instances are left: {}", fleet.describe());
+    }
 }
 
 #[test]

@@ -1,17 +1,19 @@
 //! Decides what one instance does next, from its program's `Condition` and the `Standing` of each change.
 //!
-//! A turn is cut short if the instance is killed, or is stopped while its check does not pass. The rules are:
+//! The rules are:
 //!
 //! 1. One instance at a time tries a change that is not proven, or as many as `--at-once`. A change is proven while its
 //!    last result is a pass. Other new instances start with the good values, which are the last that reached everybody.
 //! 2. An instance that serves gives up its values only while the others serve, as far as `--at-once` allows. It never
-//!    does so for values whose last turn has failed or was cut short.
-//! 3. An instance that does not serve goes first, also with values whose turn was cut short. If the good values fail
-//!    too, it tries failed ones again. A new instance of `run` does not serve yet. One of `render` counts as serving.
+//!    does so for values that have failed.
+//! 3. An instance that does not serve goes first. If the good values fail too, it tries failed ones again. A new
+//!    instance of `run` does not serve yet. One of `render` counts as serving.
 //! 4. Only a new write, or a pass under rule 3, lets a halted rollout go on. An undo, a restore and a corrected template
 //!    count as writes.
+//! 5. A turn that is cut short by a kill or a stop uses one of the change's `tries`, and so does an instance that
+//!    vanishes with the change before it is everywhere. The change is then no longer proven. With no try left, it has failed.
 //!
-//! Invariant: no clock and no count changes a standing. This module must not know the store, a process or a clock.
+//! Invariant: no clock changes a standing. This module must not know the store, a process or a clock.
 
 use super::health::{Condition, Health};
 use super::record::{Attempt, Candidate, Halt, Outcome, Record, Standing, View};
@@ -230,9 +232,13 @@ impl<V: Clone + PartialEq> Planner<V> {
         !had_settled && (self.health.has_served || !has_tried_all)
     }
 
-    /// Records that the command is stopped. While the check passes, that says nothing about the version.
-    pub(super) fn on_stop(&mut self) {
+    /// Records that the command is stopped. While the check passes, that says nothing about a proven version.
+    pub(super) fn on_stop(&mut self, view: &View) {
+        let is_proven = view.find_standing(self.to_candidate(&self.running)) == Standing::Proven;
         match &self.health.condition {
+            Condition::PassingSince(_) if self.is_in_turn && !is_proven && !view.is_rolled_out(self.running.change) => {
+                self.add_result(Outcome::stopped_while("the program was settling"));
+            }
             Condition::Started => self.add_result(Outcome::stopped_while("the program was starting")),
             Condition::NotPassing(why) => self.add_result(Outcome::stopped_while(why)),
             _ => {}
@@ -273,6 +279,7 @@ impl<V: Clone + PartialEq> Planner<V> {
     pub(super) fn plan_departure(&self, view: &View) -> Record {
         let mut view = self.add_unsaved(view);
         view.record.end_turn(self.process);
+        view.record.release_holder(self.process, None);
         // A host on which nothing has ever worked shows nothing about a change. It goes first under rule 3, so it would
         // halt every rollout.
         let is_broken = !self.health.has_served && self.has_good_failed && self.good.value != self.newest.value;
@@ -301,19 +308,24 @@ impl<V: Clone + PartialEq> Planner<V> {
         }
         let current_turn = self.is_in_turn.then_some(&self.running);
         match start.map_or(current_turn, |next| Some(next).filter(|next| self.needs_turn(next))) {
-            Some(version) => view.begin_turn(self.to_attempt(self.to_candidate(version), Outcome::Trying)),
+            Some(version) => {
+                view.begin_turn(self.to_attempt(self.to_candidate(version), Outcome::Trying), !self.health.has_served);
+            }
             None => view.record.end_turn(self.process),
         }
+        view.record.release_holder(self.process, Some(self.to_candidate(start.unwrap_or(&self.running))));
         // While it is not registered, this instance may just not be allowed to see the others.
         if self.is_serving() && self.running == self.newest && view.is_registered(self.process) {
-            view.finish_if_everywhere(self.to_candidate(&self.running));
+            view.finish_if_everywhere(self.to_candidate(&self.running), self.process);
         }
         Plan {
             result_count: self.unsaved.len(),
             start: start.cloned(),
             // Without the rights for the record, only the queue keeps the next instance from failing in the same way.
             wants_turn: self.is_serving().then_some(wanted.is_some()),
-            is_idle: status.state == State::Current && view.record.is_good(self.served.change),
+            is_idle: status.state == State::Current
+                && view.record.is_good(self.served.change)
+                && !view.record.is_holder(self.process),
             record: view.record,
             status,
             held_by,
@@ -325,7 +337,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         let may_take_newest = match view.find_standing(self.to_candidate(&self.newest)) {
             Standing::Untried => self.rejection.is_none(),
             Standing::Proven => true,
-            Standing::CutShort | Standing::Failed => false,
+            Standing::Failed => false,
         };
         (self.is_behind() && may_take_newest).then_some(&self.newest).or(self.find_repair())
     }
@@ -349,7 +361,7 @@ impl<V: Clone + PartialEq> Planner<V> {
                 && view.find_halt(self.to_candidate(&self.good)).is_some());
         match view.find_standing(candidate) {
             Standing::Proven => true,
-            Standing::Untried | Standing::CutShort => is_turn_free(),
+            Standing::Untried => is_turn_free(),
             Standing::Failed => has_good_failed && is_turn_free(),
         }
     }
@@ -412,12 +424,13 @@ impl<V: Clone + PartialEq> Planner<V> {
     }
 
     fn add_unsaved(&self, view: &View) -> View {
-        let mut view = view.clone();
+        let (mut view, at_once) = (view.clone(), self.rules.at_once);
+        view.count_lost_tries(self.process, at_once);
         for Unsaved { candidate, outcome, is_repeat } in &self.unsaved {
             // Rule 4: a program that recovers, or whose file is repaired, does not overrule another instance.
             let is_others = |halt: Halt| halt.process != self.process && !view.record.is_good(candidate.change);
             if !(*is_repeat && *outcome == Outcome::Passed && view.find_halt(*candidate).is_some_and(is_others)) {
-                view.add_result(self.to_attempt(*candidate, outcome.clone()), self.to_candidate(&self.newest));
+                view.add_result(self.to_attempt(*candidate, outcome.clone()), self.to_candidate(&self.newest), at_once);
             }
         }
         view
@@ -460,23 +473,23 @@ mod tests {
     #[test]
     fn broken_host_leaves_no_failure_behind_unless_the_change_was_halted() {
         let rules = Rules { at_once: 1, settle: Duration::ZERO, healthy_within: Duration::MAX };
-        for is_cut_short in [false, true] {
+        for has_failed in [false, true] {
             let (mut first, mut view) = (Planner::running(rules, 1, version(1)), View::default());
             step(&mut first, &mut view);
-            if is_cut_short {
+            if has_failed {
                 first.set_newest(Some(version(2)));
                 step(&mut first, &mut view);
-                first.on_stop();
+                first.on_exit("it crashed", false, Duration::ZERO);
                 view = View { record: first.plan_departure(&view), peers: Vec::new() };
             }
             let mut broken = Planner::starting(rules, 2, version(2), Some(version(1)));
-            for (revision, goes_on) in [(2, true), (1, false)] {
+            for (revision, goes_on) in if has_failed { [(1, true), (2, false)] } else { [(2, true), (1, false)] } {
                 step(&mut broken, &mut view);
                 assert_eq!(broken.running_version().value, revision);
                 assert_eq!(broken.on_exit("it crashed", false, Duration::ZERO), goes_on);
             }
             let view = View { record: broken.plan_departure(&view), peers: Vec::new() };
-            assert_eq!(view.find_halt(broken.to_candidate(&version(2))).is_some(), is_cut_short);
+            assert_eq!(view.find_halt(broken.to_candidate(&version(2))).is_some(), has_failed);
         }
     }
 

@@ -5,6 +5,7 @@
 //! clock, or what an instance does next.
 
 use super::status::{Peer, ProcessId, State};
+use super::tries::Tries;
 use super::version::Change;
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 const KEPT_MAX: usize = 16;
 /// The source of a failure that the record lacks, and of a file that was there before the command.
 const UNKNOWN_SOURCE: u32 = 0;
-/// These two texts are part of the stored format. A failure whose reason begins with one is a turn that was cut short.
+/// These two texts are part of the stored format. A failure whose reason begins with one has no result.
 const VANISHED: &str = "the instance has vanished";
 const STOPPED: &str = "it was stopped while";
 
@@ -58,8 +59,15 @@ impl Outcome {
         match self {
             Self::Trying => Standing::Untried,
             Self::Passed => Standing::Proven,
-            Self::Failed(why) if why.starts_with(STOPPED) || why == VANISHED => Standing::CutShort,
             Self::Failed(_) => Standing::Failed,
+        }
+    }
+
+    /// Returns why the turn has ended, if it has ended without a result.
+    fn find_interruption(&self) -> Option<&str> {
+        match self {
+            Self::Failed(why) if why.starts_with(STOPPED) || why == VANISHED => Some(why),
+            _ => None,
         }
     }
 }
@@ -67,12 +75,11 @@ impl Outcome {
 /// Whether a change is known to work. It follows from the results of turns and health checks, and never from a timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
+    /// It has no result, or has lost a try since its last pass.
     Untried,
     /// The change's last result is a pass.
     Proven,
-    /// Its last turn ended while the check was not passing. A deploy does that in the same way as a liveness probe.
-    CutShort,
-    /// It stays so if a retry is cut short.
+    /// Its last result is a failure, or it has no try left.
     Failed,
 }
 
@@ -104,7 +111,6 @@ pub(super) struct Halt {
     pub(super) process: ProcessId,
     pub(super) candidate: Candidate,
     pub(super) why: String,
-    pub(super) is_cut_short: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +119,8 @@ pub(super) struct Record {
     good: Vec<Change>,
     /// The turns that are going on, and the last result of each change.
     pub(super) attempts: Vec<Attempt>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    tries: Vec<Tries>,
 }
 
 impl Record {
@@ -126,6 +134,39 @@ impl Record {
 
     pub(super) fn end_turn(&mut self, process: ProcessId) {
         self.attempts.retain(|attempt| !attempt.is_turn() || attempt.process != process);
+    }
+
+    pub(super) fn is_holder(&self, process: ProcessId) -> bool {
+        self.tries.iter().flat_map(|tries| &tries.holders).any(|holder| holder.process == process)
+    }
+
+    /// Records that an instance has no change other than `kept`, so its death says nothing about those.
+    pub(super) fn release_holder(&mut self, process: ProcessId, kept: Option<Candidate>) {
+        let others = self.tries.iter_mut().filter(|tries| !kept.is_some_and(|kept| tries.candidate.is_like(kept)));
+        others.for_each(|tries| tries.release(process));
+    }
+
+    fn find_or_add_tries(&mut self, candidate: Candidate) -> &mut Tries {
+        let at = self.tries.iter().position(|tries| tries.candidate.is_like(candidate)).unwrap_or_else(|| {
+            self.tries.drain(..self.tries.len().saturating_sub(KEPT_MAX - 1));
+            self.tries.push(Tries::new(candidate));
+            self.tries.len() - 1
+        });
+        &mut self.tries[at]
+    }
+
+    /// Ends a try that has no result, and takes the change's pass back. `ended` has the reason as its failure.
+    fn lose_try(&mut self, ended: Attempt, at_once: u64) {
+        let Attempt { process, candidate, .. } = ended;
+        let is_over = |it: &Attempt| it.candidate.is_like(candidate) && (it.outcome == Outcome::Passed || *it == ended);
+        self.attempts.retain(|it| !is_over(it));
+        self.end_turn(process);
+        let used = self.find_or_add_tries(candidate).lose(process, at_once);
+        let has_failed = self.attempts.iter().any(|it| it.has_failed() && it.candidate.is_like(candidate));
+        if let Some((used, why)) = used.zip(ended.outcome.find_interruption()).filter(|_| !has_failed) {
+            let outcome = Outcome::Failed(format!("{used} tries were cut short, the last because {why}"));
+            self.store_result(Attempt { outcome, ..ended });
+        }
     }
 
     pub(super) fn withdraw_failure(&mut self, process: ProcessId, candidate: Candidate) {
@@ -146,11 +187,7 @@ impl Record {
         let is_former = |old: &Attempt| !old.is_turn() && old.candidate.is_like(result.candidate);
         let failure = self.attempts.iter().rposition(|old| is_former(old) && old.has_failed());
         let has_failed_during_turn = turn.zip(failure).is_some_and(|(turn, failure)| turn < failure);
-        let is_overruled = match result.outcome.to_standing() {
-            Standing::CutShort => failure.is_some(),
-            Standing::Proven => has_failed_during_turn,
-            Standing::Untried | Standing::Failed => false,
-        };
+        let is_overruled = result.outcome == Outcome::Passed && has_failed_during_turn;
         if let Some(at) = turn {
             self.attempts.remove(at);
         }
@@ -164,7 +201,7 @@ impl Record {
 
     /// Each failure of the good values lets one new instance retry a change. The next one tries the good values again.
     pub(super) fn forget_results_of_good(&mut self, retried: Candidate) {
-        let Self { good, attempts } = self;
+        let Self { good, attempts, .. } = self;
         attempts.retain(|it| it.is_turn() || it.candidate.is_like(retried) || !good.contains(&it.candidate.change));
     }
 
@@ -181,6 +218,7 @@ impl Record {
             self.attempts.retain(|attempt| attempt.is_turn() || !is_over(attempt.candidate.change));
         }
         self.attempts.retain(|it| it.outcome != Outcome::Passed || it.candidate.change.revision > change.revision);
+        self.tries.retain(|tries| tries.candidate.change.revision > change.revision);
     }
 }
 
@@ -202,9 +240,8 @@ impl View {
 
     pub(super) fn find_halt(&self, candidate: Candidate) -> Option<Halt> {
         let Attempt { instance, process, candidate, outcome } = self.find_last_result(candidate)?;
-        let is_cut_short = outcome.to_standing() == Standing::CutShort;
         let Outcome::Failed(why) = outcome else { return None };
-        Some(Halt { instance, process, candidate, why, is_cut_short })
+        Some(Halt { instance, process, candidate, why })
     }
 
     /// Returns the halts of all changes, some of them more than once.
@@ -218,15 +255,12 @@ impl View {
         let results = self.list_results().filter(|result| {
             result.candidate.is_like(candidate) && !(is_good && result.candidate.change.source == UNKNOWN_SOURCE)
         });
-        results.reduce(|former, next| match next.outcome.to_standing() {
-            Standing::CutShort if former.has_failed() => former,
-            _ => next,
-        })
+        results.last()
     }
 
     /// Returns the stored results, and then those that only the registrations show.
     fn list_results(&self) -> impl Iterator<Item = Attempt> {
-        let stored = || self.record.attempts.iter().filter(|attempt| !attempt.is_turn());
+        let stored = || self.record.attempts.iter().filter(|it| !it.is_turn() && !self.is_uncounted_loss(it));
         // An instance's writes to the record may be refused, and a restore takes results away.
         let unrecorded = self.peers.iter().filter_map(move |peer| {
             let (revision, why) = peer.status.find_own_failure()?;
@@ -240,64 +274,89 @@ impl View {
             };
             stored().all(|stored| stored.candidate.change.revision != revision).then_some(result)
         });
-        stored().cloned().chain(unrecorded).chain(self.list_vanished_turns())
+        stored().cloned().chain(unrecorded)
     }
 
-    /// An instance that was killed cannot say whether its check was passing.
-    fn list_vanished_turns(&self) -> impl Iterator<Item = Attempt> {
-        let vanished = self.record.attempts.iter().filter(|it| it.is_turn() && !self.is_registered(it.process));
-        vanished.map(|turn| Attempt { outcome: Outcome::Failed(VANISHED.to_owned()), ..turn.clone() })
+    /// Whether this ending uses a try. Good values have no tries, so with those it counts as a failure.
+    fn is_uncounted_loss(&self, attempt: &Attempt) -> bool {
+        attempt.outcome.find_interruption().is_some() && !self.record.is_good(attempt.candidate.change)
     }
 
-    /// Stores the turns of vanished instances as cut short. Call it only with another change to the record, because an
-    /// instance may only be cut off for a moment.
-    fn close_vanished_turns(&mut self, own: ProcessId) {
-        for result in Vec::from_iter(self.list_vanished_turns().filter(|result| result.process != own)) {
-            self.record.store_result(result);
+    /// Counts the tries of instances that have vanished, and those that a record of 0.8.0 has as failures.
+    pub(super) fn count_lost_tries(&mut self, own: ProcessId, at_once: u64) {
+        while let Some(lost) = self.find_lost_try(own) {
+            self.record.lose_try(lost, at_once);
         }
+    }
+
+    fn find_lost_try(&self, own: ProcessId) -> Option<Attempt> {
+        let Record { attempts, tries, .. } = &self.record;
+        let holders = tries.iter().flat_map(|of| of.holders.iter().map(|it| (&it.instance, it.process, of.candidate)));
+        let turns = attempts.iter().filter(|it| it.is_turn()).map(|it| (&it.instance, it.process, it.candidate));
+        let vanished = holders.chain(turns).find(|(_, process, _)| *process != own && !self.is_registered(*process));
+        let Some((instance, process, candidate)) = vanished else {
+            return attempts.iter().find(|it| self.is_uncounted_loss(it)).cloned();
+        };
+        Some(Attempt { instance: instance.clone(), process, candidate, outcome: Outcome::Failed(VANISHED.to_owned()) })
     }
 
     /// Does nothing if the turn has begun already.
-    pub(super) fn begin_turn(&mut self, turn: Attempt) {
+    pub(super) fn begin_turn(&mut self, turn: Attempt, is_new_instance: bool) {
         if self.record.has_turn(turn.process, turn.candidate) {
             return;
         }
-        self.close_vanished_turns(turn.process);
+        if !self.is_rolled_out(turn.candidate.change) {
+            self.record.find_or_add_tries(turn.candidate).begin(&turn.instance, turn.process, is_new_instance);
+        }
         self.record.end_turn(turn.process);
         self.record.attempts.push(turn);
     }
 
     /// Outside a turn, a result is stored only if it changes what others do. If a database fails, the whole fleet must
     /// not compete for the record.
-    pub(super) fn add_result(&mut self, result: Attempt, newest: Candidate) {
-        let is_halted = self.find_halt(result.candidate).is_some();
-        let is_news = match result.outcome.to_standing() {
-            Standing::Proven => is_halted,
-            _ if self.record.is_good(result.candidate.change) => {
-                !is_halted && self.find_standing(newest) == Standing::Failed
+    pub(super) fn add_result(&mut self, result: Attempt, newest: Candidate, at_once: u64) {
+        let (is_halted, has_turn) =
+            (self.find_halt(result.candidate).is_some(), self.record.has_turn(result.process, result.candidate));
+        let change = result.candidate.change;
+        let is_news = match result.outcome {
+            // After a restore, each successor of a crashed instance starts with the restored values, and may settle again.
+            Outcome::Passed => is_halted && (!self.record.is_good(change) || self.is_rolled_out(change)),
+            _ if self.is_rolled_out(change) => !is_halted && self.find_standing(newest) == Standing::Failed,
+            _ if result.outcome.find_interruption().is_some() => {
+                if has_turn {
+                    self.record.lose_try(result, at_once);
+                }
+                return;
             }
-            Standing::Failed => {
+            _ => {
                 let mut stored = self.record.attempts.iter().filter(|it| it.candidate.is_like(result.candidate));
                 // A turn that has begun since the last failure must not prove the change either.
-                result.candidate.change.revision.is_some() && !stored.next_back().is_some_and(Attempt::has_failed)
+                change.revision.is_some() && !stored.next_back().is_some_and(Attempt::has_failed)
             }
-            Standing::Untried | Standing::CutShort => false,
         };
-        if is_news || self.record.has_turn(result.process, result.candidate) {
-            self.close_vanished_turns(result.process);
+        if is_news || has_turn {
             self.record.store_result(result);
         }
     }
 
     /// Records a change as good if every instance that is going to take it has it. One may not have noticed it yet.
-    pub(super) fn finish_if_everywhere(&mut self, candidate: Candidate) {
+    pub(super) fn finish_if_everywhere(&mut self, candidate: Candidate, own: ProcessId) {
         let change = candidate.change;
         let is_done = |Peer { status, .. }: &Peer| match status.state {
             State::Starting => true,
             _ if status.change.source == change.source => status.is_current_at(change.revision),
             state => state == State::FellBack || status.is_current_at(None),
         };
-        if self.peers.iter().all(is_done) && self.find_halt(candidate).is_none() {
+        if !self.peers.iter().all(is_done) || self.find_halt(candidate).is_some() {
+            return;
+        }
+        let Record { attempts, tries, .. } = &mut self.record;
+        let is_in_turn = |process| attempts.iter().any(|it| it.is_turn() && it.process == process);
+        if tries
+            .iter_mut()
+            .find(|tries| tries.candidate.is_like(candidate))
+            .is_none_or(|of| of.confirm(own, is_in_turn))
+        {
             self.record.set_good(change);
         }
     }
@@ -356,14 +415,15 @@ mod tests {
             attempt(7, "passed", None),
         ];
         let record = serde_json::from_value(json!({"good": [{"revision": 2, "source": 7}], "attempts": attempts}));
-        let view = View { record: record.unwrap(), peers: Vec::new() };
+        let mut view = View { record: record.unwrap(), peers: Vec::new() };
+        assert_eq!(json!(view.record.attempts[2..3]), json!(attempts[2..3]));
+        view.count_lost_tries(0, 1);
         let standings = [2, 3, 4, 5, 6, 7].map(|revision| {
             let change = Change { revision: Some(revision), source: 7 };
             view.find_standing(Candidate { change, is_source_proven: true, key_count: None })
         });
-        let cut = Standing::CutShort;
-        assert_eq!(standings, [Standing::Untried, Standing::Failed, cut, cut, cut, Standing::Proven]);
-        assert_eq!(view.find_good_revision(7), Some(2));
-        assert_eq!(json!(view.record.attempts[2..3]), json!(attempts[2..3]));
+        let open = Standing::Untried;
+        assert_eq!(standings, [open, Standing::Failed, open, open, open, Standing::Proven]);
+        assert_eq!((view.find_good_revision(7), view.record.tries.len()), (Some(2), 4));
     }
 }

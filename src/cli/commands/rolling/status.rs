@@ -20,7 +20,7 @@ pub(super) enum State {
     FellBack,
     /// Neither version works, and it keeps trying both.
     Failing,
-    /// It leaves the newest version alone, because that has failed or was cut short on another instance.
+    /// It leaves the newest version alone, because that has failed on another instance.
     Held,
     /// The newest keys cannot be read, or make no version.
     Blocked,

@@ -30,7 +30,7 @@ impl Question<'_> {
 pub(super) struct Verdict<'a> {
     /// The instances that do not have the change.
     pub(super) behind: Vec<&'a Peer>,
-    /// A failure ends the wait. After a turn that was cut short, a new instance may still take the change up.
+    /// A failure ends the wait.
     pub(super) halt: Option<Halt>,
     pub(super) has_succeeded: bool,
 }
@@ -44,16 +44,15 @@ pub(super) fn judge<'a>(view: &'a View, question: Question<'_>) -> Verdict<'a> {
         question.prefix.is_some() && status.is_serving() && status.change.revision > Some(question.revision)
     };
     let is_open = question.revision > question.compacted_revision && !view.peers.iter().any(is_overtaken);
-    let counts = |Halt { candidate, is_cut_short, .. }: &Halt| {
+    let counts = |Halt { candidate, .. }: &Halt| {
         let failed = candidate.change;
         let latest = view.record.attempts.iter().rfind(|attempt| attempt.candidate.change.revision == failed.revision);
         let is_template_replaced =
             !candidate.is_source_proven && latest.is_some_and(|latest| latest.candidate.change != failed);
         // Any other halt counts only if it keeps an instance behind.
-        let is_certain =
-            !is_cut_short && is_open && failed.revision == Some(question.revision) && !view.record.is_good(failed);
+        let is_certain = is_open && failed.revision == Some(question.revision) && !view.record.is_good(failed);
         (is_certain || (is_stuck && failed.revision >= Some(question.revision))) && !is_template_replaced
     };
-    let halt = view.list_halts().into_iter().filter(counts).min_by_key(|halt| halt.is_cut_short);
+    let halt = view.list_halts().into_iter().find(counts);
     Verdict { has_succeeded: behind.is_empty() && !view.peers.is_empty() && halt.is_none(), behind, halt }
 }

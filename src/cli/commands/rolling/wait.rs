@@ -20,9 +20,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// An instance is also blocked for a moment after an outage, and its registration does not say why.
 const OUTAGE_PATIENCE: Duration = Duration::from_secs(10);
 
-const RETRY_ADVICE: &str = "if the change hangs, undo it. If a liveness probe stops the instance, set --healthy-within \
-                            below its limit. To retry the change, put one of its values again, or start an instance of `run`";
-
 /// `change` is a revision, or a prefix whose last change is meant.
 pub(in crate::commands) async fn wait_for_rollout(
     session: &mut Session,
@@ -34,7 +31,7 @@ pub(in crate::commands) async fn wait_for_rollout(
         [service] if service.starts_with(super::SERVICE_PREFIX) => service,
         _ => return Err(CliError::Usage("--rollout needs one service: rolling.NAME for `--rolling NAME`".to_owned())),
     };
-    let mut progress = Progress { text: "no member has responded".to_owned(), is_halted: false };
+    let mut progress = Progress { text: "no member has responded".to_owned() };
     let wait = async {
         let question = loop {
             match build_question(session, change).await {
@@ -48,10 +45,7 @@ pub(in crate::commands) async fn wait_for_rollout(
     };
     let outcome = tokio::time::timeout(limit, wait).await;
     outcome.unwrap_or_else(|_| {
-        let hint = match progress.is_halted {
-            true => RETRY_ADVICE.to_owned(),
-            false => format!("see `tenure discover {service}`, and the logs of the instances that are behind"),
-        };
+        let hint = format!("see `tenure discover {service}`, and the logs of the instances that are behind");
         let message = format!("the rollout has not ended in time: {}", progress.text);
         Err(CliError::new(OUTCOME_UNKNOWN, message).with_hint(hint))
     })
@@ -60,18 +54,14 @@ pub(in crate::commands) async fn wait_for_rollout(
 /// What was last reported.
 struct Progress {
     text: String,
-    is_halted: bool,
 }
 
 impl Progress {
-    fn report(&mut self, text: String, is_halted: bool) {
+    fn report(&mut self, text: String) {
         if self.text != text {
             print_note(&text);
         }
-        if is_halted && !self.is_halted {
-            print_note("waiting for a new instance to try the change. To retry it now, put one of its values again");
-        }
-        *self = Self { text, is_halted };
+        self.text = text;
     }
 }
 
@@ -115,7 +105,7 @@ async fn follow(
     loop {
         let view = match fetch_view(client, service).await {
             Err(error) if error.is_transient() || client.should_retry(&error) => {
-                progress.report(format!("cannot read the instances: {error}"), false);
+                progress.report(format!("cannot read the instances: {error}"));
                 tokio::time::sleep(POLL_INTERVAL).await;
                 last_unblocked = host_time();
                 continue;
@@ -123,7 +113,7 @@ async fn follow(
             fetched => fetched?.0,
         };
         let Verdict { behind, halt, has_succeeded } = judge(&view, question);
-        if let Some(Halt { instance, candidate, why, is_cut_short: false, .. }) = &halt {
+        if let Some(Halt { instance, candidate, why, .. }) = &halt {
             let failed = candidate.change.revision.unwrap_or(revision);
             let failure = build_failure(&view, failed, instance, why);
             return Err(match failure.hint().filter(|_| !candidate.is_source_proven) {
@@ -147,9 +137,7 @@ async fn follow(
             0 => format!("{service} has no instances: check the name and --ns, and whether they keep exiting"),
             _ => format!("revision {revision} is in effect on {done} of {all}{}", describe_states(&behind)),
         };
-        let cut =
-            halt.as_ref().map(|Halt { instance, why, .. }| format!("; its turn on {instance} was cut short: {why}"));
-        progress.report(text + &escape_bytes(cut.unwrap_or_default().as_bytes()), halt.is_some());
+        progress.report(text);
         if has_succeeded {
             return Ok(());
         }
@@ -160,8 +148,7 @@ async fn follow(
 fn build_failure(view: &View, revision: i64, instance: &str, why: &str) -> CliError {
     let message = escape_bytes(format!("revision {revision} has failed on {instance}: {why}").as_bytes());
     let oldest_in_use = view.peers.iter().filter_map(|peer| peer.status.change.revision).min();
-    let failed =
-        view.list_halts().into_iter().filter(|it| !it.is_cut_short).filter_map(|it| it.candidate.change.revision);
+    let failed = view.list_halts().into_iter().filter_map(|it| it.candidate.change.revision);
     // An undo would change the restored keys, and would not bring back the ones that the instances have.
     if view.peers.iter().any(|peer| peer.status.has_abandoned_version()) {
         return CliError::new(UNHEALTHY, message)
