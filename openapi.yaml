@@ -3281,7 +3281,7 @@ paths:
         change in between. A key that was changed and then changed back is not listed.
       x-curl: |
         curl 'localhost:2379/v1/diff?prefix=app/db/&from=1'   # → 200 {"from":{"revision":1},"to":{…},"items":[{"key":"app/db/host","change":"added","after":{"value":…
-        curl 'localhost:2379/v1/diff?prefix=app/&from=2020-12-17T09:00Z&to=1h&keys_only'   # → 410 {…"code":"compacted"…}
+        curl 'localhost:2379/v1/diff?prefix=app/&from=2020-12-17T09:00Z&to=1h&keys_only'   # → 200 {"from":{"revision":1},"to":{"revision":1},"items":[],…
       parameters:
         - name: key
           in: query
