@@ -233,8 +233,9 @@ pub(crate) fn print_warning(text: &str) {
 
 /// Adds the options that all reads share to the request.
 pub(crate) fn with_read_options(request: Request, read: &ReadFrom) -> Request {
-    let request =
-        request.with_optional_param("revision", read.rev.as_ref().map(crate::parse_time::RevisionOrTime::to_parameter));
+    // Without a leader, a member cannot tell how long it was down, so it would count an age from too early.
+    let point = read.rev.as_ref().map(|point| if read.stale { point.to_string() } else { point.to_parameter() });
+    let request = request.with_optional_param("revision", point);
     if read.stale { request.with("consistency", "stale") } else { request }
 }
 

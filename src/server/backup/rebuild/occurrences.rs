@@ -51,18 +51,24 @@ pub(super) async fn rebuild_chosen(
         return rebuild(*choices.get(number.wrapping_sub(1)).ok_or_else(unknown)?, dir).await;
     }
 
-    let (mut revisions, mut last) = (Vec::new(), None);
+    let (mut revisions, mut last, mut refusals) = (Vec::new(), None, Vec::new());
     for (number, choice) in (1..).zip(choices) {
         // Only one state is in memory at a time.
         drop(last.take());
         let dir = dir.join(format!("occurrence-{number}"));
         std::fs::create_dir_all(&dir).map_err(|error| BackupError::store(&dir.display().to_string(), error))?;
         last = match rebuild(choice, &dir).await {
-            Err(BackupError::Wanted(_)) => None,
+            Err(BackupError::Wanted(why)) => {
+                refusals.push(why);
+                None
+            }
             rebuilt => Some(rebuilt?),
         };
         let namespaces = last.iter().flat_map(|(_, summary)| &summary.namespaces);
         revisions.push(Vec::from_iter(namespaces.map(|of| format!("{} at revision {}", of.name, of.revision))));
+    }
+    if refusals.len() == count {
+        return Err(BackupError::Wanted(refusals.swap_remove(count - 1)));
     }
     last.filter(|_| revisions.iter().all(|other| *other == revisions[0])).ok_or_else(|| {
         let states: Vec<String> =

@@ -60,7 +60,7 @@ fn ambiguous_time_error(at_ms: u64, revisions: &[Revision]) -> Rejection {
     Rejection::invalid(
         "time",
         format!(
-            "the clock was changed, so {time} can mean revision {revisions}. Give one of them instead, or another from the log"
+            "the clock was changed, so {time} can mean revision {revisions}. Give one of them instead, or pick one with `tenure log`"
         ),
     )
 }
