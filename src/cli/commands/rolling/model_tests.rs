@@ -154,6 +154,8 @@ struct Fleet {
     random: SeededEntropy,
     faults: BTreeSet<Fault>,
     rules: Rules,
+    /// How long a registration outlives a kill.
+    ttl: Duration,
     now: Duration,
     behaviours: Vec<Behaviour>,
     history: Vec<Configuration>,
@@ -303,7 +305,7 @@ impl Fleet {
 
     fn kill(&mut self, host: Host) {
         *self.interruptions.entry(host.change()).or_default() += 1;
-        self.expiries.push((self.now + TTL, host));
+        self.expiries.push((self.now + self.ttl, host));
         self.restarts.push(self.now);
     }
 
@@ -651,6 +653,7 @@ fn create_fleet(seed: u64) -> Fleet {
         faults: all.into_iter().filter(|_| random.next_u64().is_multiple_of(2)).collect(),
         random,
         rules: Rules { at_once, settle: SETTLE, healthy_within: HEALTHY_WITHIN },
+        ttl: TTL,
         now: Duration::ZERO,
         behaviours: vec![Behaviour::Works],
         history: vec![Configuration { since: 1, value: 0, keys: KEYS.map(|key| (key, 1)).into(), changed: None }],
@@ -749,6 +752,17 @@ fn change_that_gets_its_instances_killed_or_stopped_fails_and_is_given_up() {
             fleet.run_until("out of tries", Fleet::has_no_try_left);
             fleet.run_until("back on the good values", |fleet| fleet.do_all_run(|value| value == 0));
         }
+    }
+}
+
+#[test]
+fn registrations_of_killed_instances_do_not_make_a_change_good() {
+    for seed in (0..24).filter(|seed| seed % 4 < 2) {
+        let mut fleet = Fleet { faults: BTreeSet::new(), ttl: 5 * TTL, ..create_fleet(seed) };
+        (0..4).for_each(|_| fleet.join());
+        fleet.run_until("started", |fleet| fleet.find_good().is_some() && fleet.do_all_run(|value| value == 0));
+        fleet.write(Behaviour::ExhaustsMemory);
+        fleet.run_until("out of tries", Fleet::has_no_try_left);
     }
 }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 const KEPT_MAX: usize = 16;
 /// The source of a failure that the record lacks, and of a file that was there before the command.
 const UNKNOWN_SOURCE: u32 = 0;
-/// These two texts are part of the stored format. A failure whose reason begins with one has no result.
+/// These two texts are part of the stored format. A stored failure with such a reason is an interrupted try.
 const VANISHED: &str = "the instance has vanished";
 const STOPPED: &str = "it was stopped while";
 
@@ -277,7 +277,8 @@ impl View {
         stored().cloned().chain(unrecorded)
     }
 
-    /// Whether this ending uses a try. Good values have no tries, so with those it counts as a failure.
+    /// Whether this stored ending has yet to use a try. For good values, `add_result` stores one as a failure on purpose,
+    /// so that a successor knows of it.
     fn is_uncounted_loss(&self, attempt: &Attempt) -> bool {
         attempt.outcome.find_interruption().is_some() && !self.record.is_good(attempt.candidate.change)
     }

@@ -19,7 +19,9 @@ pub(super) struct Tries {
     used: u64,
     /// The instances that try the change or have passed with it. Each is listed before its try begins.
     pub(super) holders: Vec<Holder>,
-    stage: Stage,
+    /// Whether an instance has died, or a new one has come that may be a successor. A registration outlives a killed
+    /// instance, and meanwhile says that the change works. So each holder must then show that it is alive.
+    needs_confirmation: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,31 +30,24 @@ pub(super) struct Holder {
     pub(super) process: ProcessId,
     /// How many tries were used when this one began.
     used_before: u64,
-}
-
-/// A registration outlives a killed instance for a while, and meanwhile says that the change works.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Stage {
-    /// Nothing suggests that an instance has died.
-    Undisturbed,
-    /// One has, or a new one has come, which may be the successor of one.
-    Disturbed,
-    /// All seem to have the change. Each holder shows that it is alive by removing itself.
-    Confirming,
+    /// Whether it has seen the change everywhere since the last loss.
+    has_confirmed: bool,
 }
 
 impl Tries {
     pub(super) fn new(candidate: Candidate) -> Self {
-        Self { candidate, used: 0, holders: Vec::new(), stage: Stage::Undisturbed }
+        Self { candidate, used: 0, holders: Vec::new(), needs_confirmation: false }
     }
 
     pub(super) fn begin(&mut self, instance: &str, process: ProcessId, is_new_instance: bool) {
         self.release(process);
-        self.holders.push(Holder { instance: instance.to_owned(), process, used_before: self.used });
-        if is_new_instance && self.stage == Stage::Undisturbed {
-            self.stage = Stage::Disturbed;
-        }
+        self.holders.push(Holder {
+            instance: instance.to_owned(),
+            process,
+            used_before: self.used,
+            has_confirmed: false,
+        });
+        self.needs_confirmation |= is_new_instance;
     }
 
     pub(super) fn release(&mut self, process: ProcessId) {
@@ -65,17 +60,17 @@ impl Tries {
         let used_before = holder.map_or(self.used, |holder| holder.used_before);
         self.used += u64::from(self.used < used_before.saturating_add(at_once));
         self.release(process);
-        self.stage = Stage::Disturbed;
+        self.needs_confirmation = true;
+        self.holders.iter_mut().for_each(|holder| holder.has_confirmed = false);
         (self.used >= TRIES_PER_SLOT.saturating_mul(at_once)).then_some(self.used)
     }
 
     /// Called by an instance that sees the change everywhere. Returns whether that is certain.
     pub(super) fn confirm(&mut self, own: ProcessId, is_in_turn: impl Fn(ProcessId) -> bool) -> bool {
-        if self.stage == Stage::Undisturbed {
+        if !self.needs_confirmation {
             return true;
         }
-        self.stage = Stage::Confirming;
-        self.release(own);
-        self.holders.iter().all(|holder| is_in_turn(holder.process))
+        self.holders.iter_mut().for_each(|holder| holder.has_confirmed |= holder.process == own);
+        self.holders.iter().all(|holder| holder.has_confirmed || is_in_turn(holder.process))
     }
 }
