@@ -40,7 +40,8 @@ def run_load(tenure: str, server: Server, keys: int, arguments: str) -> Any:
     common = f"--grpc --key-space={keys} --seed=1"
     if arguments.startswith("put"):
         common += f" --random-values --value-size={VALUE_BYTES}"
-    command = [tenure, f"--endpoints={server.client}", "-ojson", "bench", "--in-place", *arguments.split(), *common.split()]
+    options = ["--in-place", *arguments.split(), *common.split()]
+    command = [tenure, f"--endpoints={server.client}", "-ojson", "bench", *options]
     report = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
     if report["error_count"]:
         sys.exit(f"bench: requests to {server.name} failed: {report['errors']}")
