@@ -125,6 +125,17 @@ fn run_forwards_the_signals_that_control_servers() {
 }
 
 #[test]
+fn overlay_that_has_lost_its_last_key_is_empty_but_only_in_the_same_store() {
+    let ((_node, shell), (other, _)) = (start_shop(), start_shop());
+    let start = "run --prefix shop/ --prefix local/ --cache cache -- printenv DB_HOST";
+    assert_eq!(run(&shell, &format!("put local/db/host mine >/dev/null && $TENURE {start}"), 0), "mine\n");
+    assert!(run(&shell, &format!("--endpoints {} {start}", other.url()), 0).starts_with("mine\n"));
+    assert_eq!(run(&shell, &format!("del local/db/host >/dev/null && $TENURE {start}"), 0), "db1\n");
+    run(&shell, "del --prefix shop/ --yes", 0);
+    assert!(run(&shell, start, 0).starts_with("db1\n"));
+}
+
+#[test]
 fn run_needs_keys_in_each_prefix_unless_it_is_optional() {
     let (_node, shell) = start_shop();
     let start = |options: &str, code| run(&shell, &format!("run --prefix shop/ {options} -- printenv DB_HOST"), code);

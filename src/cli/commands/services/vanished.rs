@@ -20,7 +20,7 @@ pub(in crate::commands) fn describe_vanished(service: &str) -> String {
 /// Asks for the store's identity, which only a watch reports. The user must be able to read `prefix`.
 pub(in crate::commands) async fn fetch_position(
     client: &Client,
-    prefix: &str,
+    prefix: impl AsRef<[u8]>,
     revision: i64,
 ) -> Result<Position, Error> {
     let request = Request::new(Method::Get, "/v1/watch").with("prefix", prefix).with("values", "false");

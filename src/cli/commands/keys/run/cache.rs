@@ -10,7 +10,9 @@ use crate::commands::transfer::export::AtomicFile;
 use crate::exit::{CliError, WRAPPER_FAILED};
 use crate::output::escape_bytes;
 use serde_json::{Value, json};
+use std::cell::RefCell;
 use std::path::Path;
+use tenure_client::internal::follow::Position;
 
 const FOREIGN_FILE: &str = "it is another kind of file; remove it, or choose another";
 
@@ -19,6 +21,8 @@ pub(super) struct Cache<'a> {
     options: Value,
     source: u32,
     allowed_variables: &'a [String],
+    /// That of the last valid read. It is saved with the variables.
+    position: RefCell<Option<Position>>,
 }
 
 fn is_foreign(contents: &[u8]) -> bool {
@@ -44,15 +48,38 @@ impl<'a> Cache<'a> {
         if args.spring_json {
             options["spring_json"] = true.into();
         }
-        Ok(Self { path, source: super::hash_prefixes(args), options, allowed_variables: &args.allowed_variables })
+        Ok(Self {
+            path,
+            source: super::hash_prefixes(args),
+            options,
+            allowed_variables: &args.allowed_variables,
+            position: RefCell::default(),
+        })
+    }
+
+    pub(super) fn set_position(&self, position: &Position) {
+        self.position.replace(Some(position.clone()));
+    }
+
+    /// Returns where the saved variables were read. Files of 0.8.0 do not say.
+    pub(super) fn load_position(&self) -> Option<Position> {
+        let saved: Value = serde_json::from_slice(&std::fs::read(self.path).ok()?).ok()?;
+        let read_at = (saved["options"] == self.options).then(|| &saved["read_at"])?;
+        Some(Position { revision: read_at["revision"].as_i64()?, store: Some(read_at["store"].as_str()?.into()) })
     }
 
     pub(super) fn save(
         &self,
         Version { value: environment, change, .. }: &Version<Environment>,
     ) -> Result<(), CliError> {
-        let text = json!({ "options": self.options, "revision": change.revision, "variables": environment.variables() })
-            .to_string() + "\n";
+        let mut saved =
+            json!({ "options": self.options, "revision": change.revision, "variables": environment.variables() });
+        if let Some(Position { revision, store: Some(store) }) =
+            self.position.borrow().clone().or_else(|| self.load_position())
+        {
+            saved["read_at"] = json!({ "store": *store, "revision": revision });
+        }
+        let text = format!("{saved}\n");
         let there = std::fs::read(self.path).unwrap_or_default();
         if there == text.as_bytes() {
             return Ok(());

@@ -17,6 +17,7 @@ use crate::commands::masking::require_values;
 use crate::commands::rolling::{
     Beginning, Change, Fleet, KeyRevisions, Origin, Program as _, Source, Version, hash_source,
 };
+use crate::commands::services::vanished::fetch_position;
 use crate::exit::{CliError, NOT_FOUND, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
 use crate::formats::nested::is_folder_marker;
 use crate::output::escape_bytes;
@@ -24,6 +25,7 @@ use crate::session::{Session, print_note, print_warning};
 use cache::Cache;
 use environment::{Environment, Naming, Style};
 use process::Process;
+use tenure_client::internal::follow::Position;
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
     session.reject_curl("run")?;
@@ -39,6 +41,7 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
         session,
         args,
         cache: cache.as_ref(),
+        accepted: cache.as_ref().and_then(Cache::load_position),
         revision: None,
         last_change: LastChange::default(),
         reported: None,
@@ -64,6 +67,12 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
 
 fn hash_prefixes(args: &RunArgs) -> u32 {
     hash_source(&args.prefixes.iter().map(|prefix| &prefix.0[..]).collect::<Vec<_>>().join(&0))
+}
+
+/// Whether a prefix that is empty now has lost its keys. In another store or at an earlier revision, they may only not
+/// be back yet.
+fn is_continuation(accepted: &Position, now: &Position) -> bool {
+    accepted.store.is_some() && accepted.store == now.store && accepted.revision <= now.revision
 }
 
 /// Each prefix needs keys of its own: without a mistyped overlay, the command would run with the wrong settings.
@@ -99,6 +108,9 @@ struct Keys<'a> {
     session: &'a mut Session,
     args: &'a RunArgs,
     cache: Option<&'a Cache<'a>>,
+    /// Where the keys last made a valid environment, in this process or in the one that wrote the cache. With a single
+    /// prefix, it is not needed.
+    accepted: Option<Position>,
     /// The revision of the last read, even if its keys made no valid environment. `None` if the read failed.
     revision: Option<i64>,
     last_change: LastChange,
@@ -113,7 +125,7 @@ impl<'a> Keys<'a> {
         self.args.prefixes.iter().map(|prefix| Followed { parameter: "prefix", name: &prefix.0 }).collect()
     }
 
-    /// Falls back to the cache in an outage, or if a prefix is empty. With `--rolling`, it falls back to the last good
+    /// Falls back to the cache in an outage, or if a prefix is empty that must not be. With `--rolling`, it falls back to the last good
     /// revision or the cache if the keys make no valid environment. The cache must not get around a refusal.
     async fn read_or_load(&mut self, fleet: Option<&Fleet<'_>>) -> Result<Version<Environment>, CliError> {
         let read = self.try_read(None).await;
@@ -190,7 +202,19 @@ impl<'a> Keys<'a> {
             let unnamed = keys.keys().filter(|key| !self.args.prefixes.iter().any(|other| is_named(key, &other.0)));
             reject_neighbours(self.session, prefix, unnamed)?;
         }
-        empty_prefixes.into_iter().try_for_each(|prefix| check_empty_prefix(self.args, prefix))?;
+        let position = match (&self.args.prefixes[..], revision) {
+            ([first, _, ..], Some(revision)) => Some(fetch_position(&self.session.client, &first.0, revision).await?),
+            _ => None,
+        };
+        let has_lost_keys =
+            self.accepted.as_ref().zip(position.as_ref()).is_some_and(|(old, now)| is_continuation(old, now));
+        if !has_lost_keys || empty_prefixes.len() == self.args.prefixes.len() {
+            empty_prefixes.into_iter().try_for_each(|prefix| check_empty_prefix(self.args, prefix))?;
+        }
+        if let Some((cache, position)) = self.cache.zip(position.as_ref()) {
+            cache.set_position(position);
+        }
+        self.accepted = position;
         if let Some(warning) = environment.finish().filter(|warning| self.warning.as_ref() != Some(warning)) {
             print_warning(self.warning.insert(warning));
         }
@@ -225,11 +249,14 @@ impl Source<Environment> for Keys<'_> {
     }
 
     async fn read_at(&mut self, revision: i64) -> Result<Version<Environment>, CliError> {
+        // That revision has worked, so an overlay that was empty then was meant to be.
+        let accepted = self.accepted.clone().map(|accepted| Position { revision, ..accepted });
         let (session, args) = (&mut *self.session, self.args);
         Keys {
             session,
             args,
             cache: None,
+            accepted,
             revision: None,
             last_change: LastChange::default(),
             reported: None,
