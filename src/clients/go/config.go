@@ -66,10 +66,11 @@ func (c *Client) Config[T any](ctx context.Context, prefix string, options *Conf
 	if err = config.waitForFirstValue(ctx); loadErr == nil && isAny(err, ErrUnavailable, errBadValues, context.DeadlineExceeded) {
 		c.log.Warn("tenure: starting from the last good configuration", "file", s.File, "error", err)
 		config.change(func() {
-			if config.version == 0 {
-				config.value, config.version = saved, 1
+			// The store's value may have arrived meanwhile.
+			if config.version > 0 {
+				return
 			}
-			if config.version == 1 && config.confirmedAt.IsZero() && config.rejection == nil {
+			if config.value, config.version = saved, 1; config.rejection == nil {
 				config.outage = err
 			}
 		})
@@ -114,8 +115,14 @@ func (s *configSource[T]) apply(u update) (value T, isNew bool, err error) {
 }
 
 func (s *configSource[T]) decode(keys map[string][]byte) (value T, err error) {
-	if len(keys) == 0 && !s.AllowEmpty {
-		return value, fmt.Errorf("%w: there are no keys below %q: check the prefix and the namespace, or set AllowEmpty", errBadValues, s.prefix)
+	if len(keys) == 0 {
+		rule := acceptNever
+		if s.AllowEmpty {
+			rule = acceptAlways
+		}
+		if err := checkEmpty(s.prefix, rule, false); err != nil {
+			return value, err
+		}
 	}
 	if s.Default != nil {
 		value = s.Default()

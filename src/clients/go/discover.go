@@ -4,7 +4,6 @@ package tenure
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -13,11 +12,10 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-var errNewStore = fmt.Errorf("%w: the store was replaced, and has no instances of the service", ErrInvalid)
-
 // Discover follows the instances of a service, which are sorted by name. ctx limits only the wait for the first list.
 //
-// If the store is replaced by one without instances, the last list stays until one registers.
+// If the store is replaced by one without instances, the last list stays until one registers. The status says
+// that it is not current.
 func (c *Client) Discover(ctx context.Context, service string) (*Live[[]Instance], error) {
 	instances, err := c.followService(service)
 	if err != nil {
@@ -37,9 +35,11 @@ func (c *Client) followService(service string) (*Live[[]Instance], error) {
 	prefix := servicesPrefix + service + "/"
 	byName := map[string]Instance{}
 	var published []Instance
-	var isKeeping bool
+	// Whether the store that the published list comes from has been left since.
+	var isOtherStore bool
 	return startLive(c, prefix, func(u update) ([]Instance, bool, error) {
-		before, isNew := byName, published == nil || isKeeping
+		before, isNew := byName, published == nil || isOtherStore
+		isOtherStore = isOtherStore || u.isOtherStore
 		if u.isListing {
 			byName = map[string]Instance{}
 		}
@@ -58,10 +58,12 @@ func (c *Client) followService(service string) (*Live[[]Instance], error) {
 			}
 			isNew = isNew || existed
 		}
-		// In a store that was replaced or set back, missing instances have not deregistered.
-		if isKeeping = len(byName) == 0 && (isKeeping || (u.isOtherStore && len(published) > 0)); isKeeping {
-			return nil, false, errNewStore
+		if len(byName) == 0 && len(published) > 0 {
+			if err := checkEmpty(prefix, acceptFromSameStore, isOtherStore); err != nil {
+				return nil, false, err
+			}
 		}
+		isOtherStore = false
 		if isNew = isNew || len(byName) != len(published); isNew {
 			published = make([]Instance, 0, len(byName))
 			for _, name := range slices.Sorted(maps.Keys(byName)) {

@@ -27,6 +27,7 @@ type command struct {
 	TTL                                                           time.Duration
 	Wait                                                          *time.Duration
 	Fails                                                         bool
+	AllowEmpty                                                    bool `json:"allow_empty"`
 }
 
 type fields = map[string]any
@@ -142,8 +143,8 @@ func (d *driver) run(ctx context.Context, c command) error {
 			Color   *string
 			Workers *int
 		}
-		config, err := d.Config(ctx, c.Prefix, &ConfigOptions[settings]{File: c.File, Check: func(s settings) error {
-			if s.Color == nil || s.Workers == nil {
+		config, err := d.Config(ctx, c.Prefix, &ConfigOptions[settings]{File: c.File, AllowEmpty: c.AllowEmpty, Check: func(s settings) error {
+			if !c.AllowEmpty && (s.Color == nil || s.Workers == nil) {
 				return errors.New("color or workers is missing")
 			}
 			return nil

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"sync"
 	"time"
@@ -33,7 +34,8 @@ type Live[T any] struct {
 // Status says whether a [Live] value is current.
 type Status struct {
 	// Err is nil while the value follows the store. Otherwise it says why not: an outage, a refusal, or an [ErrInvalid]
-	// for stored values that cannot be used. An outage shows within about 10 s.
+	// for stored values that cannot be used, a configuration without keys, or a new store without the instances. An
+	// outage shows within about 10 s.
 	Err error
 	// ConfirmedAt is when the value was last known to be the store's. It is zero for one from a cache file.
 	ConfirmedAt time.Time
@@ -104,6 +106,29 @@ func (l *Live[T]) change(f func()) {
 	} else if isInUse && after == nil && before != nil {
 		l.client.log.Info("tenure: the value is current again", "prefix", l.prefix)
 	}
+}
+
+// An emptyRule says when a prefix without keys replaces the last good value.
+type emptyRule int
+
+const (
+	acceptNever emptyRule = iota
+	acceptAlways
+	acceptFromSameStore
+)
+
+// checkEmpty decides what an empty prefix means. It returns an error if the last good value must stay.
+//
+// A configuration needs keys unless the program says otherwise. A service may lose its last instance, but in a store
+// that was replaced or set back, missing instances have not deregistered.
+func checkEmpty(prefix string, rule emptyRule, isOtherStore bool) error {
+	switch {
+	case rule == acceptNever:
+		return fmt.Errorf("%w: there are no keys below %q: check the prefix and the namespace, or set AllowEmpty", errBadValues, prefix)
+	case rule == acceptFromSameStore && isOtherStore:
+		return fmt.Errorf("%w: the store was replaced, and has no instances of the service", ErrInvalid)
+	}
+	return nil
 }
 
 // A decoder keeps the state of a prefix. It returns the value, and whether that differs from the last good one.

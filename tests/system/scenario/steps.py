@@ -153,6 +153,13 @@ class Steps:
                 if event := self.take_event(call):
                     raise ScenarioError(f"got {json.dumps(event)}")
 
+    async def step_status(self, call: str, by: str, current: bool, within: float = PATIENCE) -> None:
+        async for _ in poll(within, RETRY_DELAY):
+            await self.step_call("status", by, via=call, gives={"current": "?current"})
+            if self.variables["current"] == current:
+                return
+        raise ScenarioError(f"the status has not changed within {within:.0f} s")
+
     async def step_order(self, calls: list[str]) -> None:
         positions = [self.positions[call] for call in calls]
         if positions != sorted(positions):
@@ -170,9 +177,17 @@ class Steps:
     async def step_restart(self, members: str | list[str]) -> None:
         await self.cluster.start_members(as_list(members))
 
-    async def step_wipe(self, members: str | list[str]) -> None:
+    async def step_wipe(self, members: str | list[str], to_copy: bool = False) -> None:
         for member in as_list(members):
-            shutil.rmtree(self.cluster.members[member].data)
+            data = self.cluster.members[member].data
+            shutil.rmtree(data)
+            if to_copy:
+                data.with_name(f"copy-{data.name}").rename(data)
+
+    async def step_copy(self, members: str | list[str]) -> None:
+        for member in as_list(members):
+            data = self.cluster.members[member].data
+            shutil.copytree(data, data.with_name(f"copy-{data.name}"), ignore=shutil.ignore_patterns("*.sock"))
 
     async def step_pause(self, name: str) -> None:
         self.cluster.pause(name)

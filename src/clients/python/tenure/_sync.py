@@ -679,7 +679,10 @@ class Live[T]:
         return self._subscription.status()
 
     def status_changed(self, timeout: float | None = None) -> bool:
-        """Waits until `status.connected` differs from what this last reported. False after `timeout`, or if closed."""
+        """Waits until `status.connected` or `status.current` differs from what this last reported.
+
+        Returns false after `timeout`, or if the value is closed.
+        """
         self._subscription.freshness.wait(self._subscription.is_status_settled, timeout)
         return self._subscription.report_status_change()
 

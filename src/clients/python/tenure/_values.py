@@ -179,10 +179,14 @@ class Status:
 
     `age` is normally below 4. It also grows while the last good value is kept in place of what is stored. It is
     infinite for a value that comes from a file.
+
+    `current` means that it is connected, and that the value is what the store has. It is false while the last good
+    value is kept, because the stored keys are gone or do not fit.
     """
 
     connected: bool
     age: float
+    current: bool = False
 
 
 @dataclass(frozen=True)

@@ -30,12 +30,19 @@ class Settings:
     workers: int
 
 
+@dataclass
+class OptionalSettings:
+    color: str | None = None
+    workers: int | None = None
+
+
 class Call:
     def __init__(self, line: str) -> None:
         self.fields: Fields = json.loads(line)
         self.id, self.name = self.fields.pop("id"), self.fields.pop("call")
         self.scope: Any = SCOPES[self.fields.pop("via")] if "via" in self.fields else None
         self.fails: bool = self.fields.pop("fails", False)
+        self.schema: type = OptionalSettings if self.fields.get("allow_empty") else Settings
         self.reported: Fields | None = None
 
     def emit(self, event: str, **fields: object) -> None:
@@ -49,8 +56,8 @@ class Call:
         keys = {change.name: change.text for change in revision.changes}
         self.emit("snapshot" if revision.is_snapshot else "change", revision=revision.number, keys=keys)
 
-    def emit_value(self, value: Settings | list[tenure.Instance]) -> None:
-        fields = asdict(value) if isinstance(value, Settings) else {"addresses": [one.address for one in value]}
+    def emit_value(self, value: Settings | OptionalSettings | list[tenure.Instance]) -> None:
+        fields = {"addresses": [one.address for one in value]} if isinstance(value, list) else asdict(value)
         if fields != self.reported:
             self.emit("value", **fields)
         self.reported = fields
@@ -97,7 +104,7 @@ async def execute_async(t: aio.Tenure, call: Call) -> None:
             await call.scope.release()
             call.emit("ok")
         elif call.name == "status":
-            call.emit("ok", current=call.scope.status.connected)
+            call.emit("ok", current=call.scope.status.current)
         elif call.name == "watch":
             watch = await t.watch(**call.fields)
             call.emit("open")
@@ -108,7 +115,7 @@ async def execute_async(t: aio.Tenure, call: Call) -> None:
             async for instances in SCOPES[call.id]:
                 call.emit_value(instances)
         elif call.name == "config":
-            SCOPES[call.id] = await t.config(schema=Settings, **call.fields)
+            SCOPES[call.id] = await t.config(schema=call.schema, **call.fields)
             async for settings in SCOPES[call.id]:
                 call.emit_value(settings)
         else:
@@ -139,7 +146,7 @@ def execute_sync(t: tenure.Tenure, call: Call) -> None:
             call.scope.release()
             call.emit("ok")
         elif call.name == "status":
-            call.emit("ok", current=call.scope.status.connected)
+            call.emit("ok", current=call.scope.status.current)
         elif call.name == "watch":
             watch = t.watch(**call.fields)
             call.emit("open")
@@ -150,7 +157,7 @@ def execute_sync(t: tenure.Tenure, call: Call) -> None:
             for instances in SCOPES[call.id]:
                 call.emit_value(instances)
         elif call.name == "config":
-            SCOPES[call.id] = t.config(schema=Settings, **call.fields)
+            SCOPES[call.id] = t.config(schema=call.schema, **call.fields)
             for settings in SCOPES[call.id]:
                 call.emit_value(settings)
         else:

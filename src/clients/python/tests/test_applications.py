@@ -86,9 +86,27 @@ def test_configuration_without_keys_keeps_the_last_good_value_and_file(
     with pytest.raises(Invalid, match="writable directory"):
         t.config("emptied/", dict, file=tmp_path / "missing/saved.json")
     keeping = t.config("emptied/", dict, file=file)
+    assert keeping.status.current
     t.delete_prefix("emptied/")
-    wait_until(lambda: not allowing.value and "no keys" in caplog.text)
-    assert keeping.value == t.config("emptied/", dict, file=file).value == {"n": 3}
+    assert keeping.status_changed(PATIENCE) and keeping.status.connected and not keeping.status.current
+    wait_until(lambda: not allowing.value)
+    assert allowing.status.current and caplog.text.count("no keys") == 1
+    restarted = t.config("emptied/", dict, file=file)
+    assert keeping.value == restarted.value == {"n": 3}
+    assert not restarted.status.current and not restarted.status_changed(0)
+    # The same value again changes only the status.
+    t.put("emptied/n", "3")
+    assert all(config.status_changed(PATIENCE) and config.status.current for config in (keeping, restarted))
+    assert not keeping.changed(0)
+
+
+def test_rejection_is_logged_once(t: Tenure, caplog: pytest.LogCaptureFixture) -> None:
+    t.put("rejected/n", "1")
+    with t.config("rejected/", dict[str, int]) as config:
+        for name, value in [("n", "many"), ("other", "1"), ("n", "2")]:
+            t.put(f"rejected/{name}", value)
+        wait_until(lambda: config.value == {"n": 2, "other": 1} and config.status.current)
+    assert caplog.text.count("rejected/n") == 1
 
 
 @pytest.mark.parametrize(("count", "skips"), [(5, False), (60, True)])

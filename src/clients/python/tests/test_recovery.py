@@ -1,6 +1,7 @@
 """Broken connections, killed processes, and stores that are restored or set up anew."""
 
 import contextlib
+import os
 import shutil
 import socket
 import subprocess
@@ -63,6 +64,23 @@ def test_another_store_is_noticed(tmp_path: Path, is_copy: bool) -> None:
             wait_until(lambda: config.value == {"db": "other"} and config.status.connected)
             wait_until(lambda: t.get("services/web/1") and t.leader("job"))
             t.close()
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_forked_child_keeps_the_instances_that_a_new_store_lacks(tmp_path: Path) -> None:
+    member = Member(tmp_path)
+    with Tenure(member.address, timeout=PATIENCE) as t:
+        with member.serving("--data-dir=first"):
+            t.put("services/web/1", "h:1")
+            web = t.services("web")
+        with member.serving("--data-dir=other"):
+            if (child := os.fork()) == 0:
+                try:
+                    wait_until(lambda: web.status.connected)
+                    os._exit(0 if web.value and not web.status.current else 1)
+                finally:
+                    os._exit(2)
+            assert os.waitpid(child, 0)[1] == 0
 
 
 def test_everything_goes_on_after_a_restore(tmp_path: Path) -> None:

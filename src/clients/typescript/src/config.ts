@@ -9,7 +9,7 @@ import type { Cluster } from './internal/cluster.js';
 import { describeError, isObject, parseJson } from './internal/encoding.js';
 import { platform } from './internal/platform.js';
 import { type Readings, readStoredValue } from './internal/stored-value.js';
-import type { Source } from './live.js';
+import { checkEmpty, type Source } from './live.js';
 import type { ConfigOptions } from './options.js';
 
 /** Deeper keys keep their remaining slashes, so that no key can overflow a parser's stack. */
@@ -176,9 +176,8 @@ export function configSource<T>(
   }
   const origin = `${cluster.namespace ?? 'default'}:${prefix}`;
   const read = (values: Values, types: Values) => {
-    if (values.size > 0 || options.allowEmpty) return parse(prefix, parser, values, types);
-    const fix = 'check the prefix and the namespace, or set `allowEmpty: true`';
-    throw new Invalid(`there are no keys below ${JSON.stringify(prefix)}: ${fix}`);
+    if (values.size === 0) checkEmpty(prefix, options.allowEmpty ? 'always' : 'never');
+    return parse(prefix, parser, values, types);
   };
   return {
     prefix,

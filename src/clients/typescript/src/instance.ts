@@ -5,7 +5,7 @@
 import { Invalid } from './errors.js';
 import type { Cluster } from './internal/cluster.js';
 import { isObject, parseJson } from './internal/encoding.js';
-import type { Source } from './live.js';
+import { checkEmpty, type Source } from './live.js';
 
 export const INSTANCE_BYTES_MAX = 64 << 10;
 
@@ -91,6 +91,7 @@ export function servicesSource(cluster: Cluster, service: string): Source<readon
   const name = service.replace(/\/$/, '');
   if (!NAME.test(name))
     throw new Invalid(`service ${JSON.stringify(service)}: expected letters, digits and -._:, such as web`);
+  const prefix = `services/${name}/`;
   let known = new Map<string, { text: string; instance: Instance | undefined }>();
   let list: readonly Instance[] = [];
   const decode = (key: string, text: string) => {
@@ -103,7 +104,7 @@ export function servicesSource(cluster: Cluster, service: string): Source<readon
     }
   };
   return {
-    prefix: `services/${name}/`,
+    prefix,
     convert(values, _, step) {
       const sorted = [...values].sort(([a], [b]) => (a < b ? -1 : 1));
       known = new Map(
@@ -113,9 +114,7 @@ export function servicesSource(cluster: Cluster, service: string): Source<readon
         }),
       );
       const next = [...known.values()].flatMap(({ instance }) => instance ?? []);
-      if (step === 'other-store' && next.length === 0 && list.length > 0) {
-        throw new Invalid('the store was replaced, and has no instances');
-      }
+      if (next.length === 0 && list.length > 0) checkEmpty(prefix, 'same-store', step);
       if (next.length !== list.length || next.some((instance, at) => instance !== list[at])) list = next;
       return list;
     },

@@ -6,7 +6,7 @@
 import { Denied, Invalid, Unavailable } from './errors.js';
 import { callListener, checkCallback } from './internal/callbacks.js';
 import type { Cluster } from './internal/cluster.js';
-import { toBytes, toText } from './internal/encoding.js';
+import { describeError, toBytes, toText } from './internal/encoding.js';
 import { Freshness } from './internal/freshness.js';
 import { ignore, Notifier, now, sleep, Task } from './internal/time.js';
 import { contentTypes, Watch } from './watch.js';
@@ -30,8 +30,30 @@ export interface Source<T> {
   load?(): Promise<{ value: T } | undefined>;
 }
 
+/**
+ * Decides what an empty prefix means. Throws `Invalid` if it must not replace the last good value.
+ *
+ * A configuration needs keys unless the program says otherwise. A service may lose its last instance, but in a store
+ * that was replaced or set back, missing instances have not deregistered.
+ * @internal
+ */
+export function checkEmpty(prefix: string, accept: 'never' | 'always' | 'same-store', step?: Step): void {
+  if (accept === 'never') {
+    const fix = 'check the prefix and the namespace, or set `allowEmpty: true`';
+    throw new Invalid(`there are no keys below ${JSON.stringify(prefix)}: ${fix}`);
+  }
+  if (accept === 'same-store' && step === 'other-store') {
+    throw new Invalid('the store was replaced, and has no instances');
+  }
+}
+
 /** Whether a live value is current. */
 export interface LiveStatus {
+  /**
+   * Whether it is connected, and the value is what the store has. False while the last good value is kept, because the
+   * stored keys are gone or do not fit.
+   */
+  readonly current: boolean;
   /** False after six seconds without a confirmation from the cluster, and once the updates have ended. */
   readonly connected: boolean;
   /**
@@ -89,17 +111,18 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         if (type === undefined) types.delete(name);
         else types.set(name, type);
       }
-      freshness.isAccepted = false;
       const isElsewhere = origin && (origin.store !== current.store || origin.revision > revision.number);
       if (revision.isSnapshot && isElsewhere) step = 'other-store';
       const value = await source.convert(values, types, step);
       [origin, step] = [{ store: current.store, revision: revision.number }, 'next'];
-      freshness.isAccepted = true;
       return value;
     };
     let live: Live<T>;
+    /** The last reason for keeping the value that was reported. */
+    let rejection: string | undefined;
     try {
       live = new Live(cluster, task, freshness, await readNext(cluster.timeout + GRACE_MS));
+      freshness.setAccepted(true);
     } catch (error) {
       const canLoad = !task.signal.aborted && (error instanceof Unavailable || error instanceof Invalid);
       const saved = canLoad ? await source.load?.() : undefined;
@@ -108,6 +131,7 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         throw error;
       }
       cluster.warn(`starting from the last known good copy of ${source.prefix}`, error);
+      rejection = describeError(error);
       live = new Live(cluster, task, freshness, saved.value);
     }
     step = 'next';
@@ -119,13 +143,18 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
           const value = await readNext();
           if (value !== live.value) live.#current = { value };
           live.#changes.notify();
+          rejection = undefined;
+          freshness.setAccepted(true);
         } catch (error) {
           if (task.signal.aborted) return;
           const needsToken = cluster.hasTokenFunction && error instanceof Denied && error.code === 'unauthenticated';
           // Without a code, it is a proxy's refusal.
           if (error instanceof Denied && error.code && !needsToken) live.#failure = error;
+          // If the watch is still open, it is the keys that were refused.
+          if (watch) freshness.setAccepted(false);
           // `freshness` reports an outage once, however many attempts fail.
-          if (!(error instanceof Unavailable) && !needsToken) {
+          if (!(error instanceof Unavailable) && !needsToken && rejection !== describeError(error)) {
+            rejection = describeError(error);
             cluster.warn(
               `${source.prefix} ${live.#failure ? 'is no longer updated' : 'keeps its last good value'}`,
               error,
@@ -146,10 +175,11 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
 
   /** Whether the value is current at this moment. */
   get status(): LiveStatus {
-    return { connected: this.#freshness.isConnected, age: this.#freshness.age };
+    const { isCurrent, isConnected, age } = this.#freshness;
+    return { current: isCurrent, connected: isConnected, age };
   }
 
-  /** Calls `listener` whenever `status.connected` changes. Returns the function that removes it. */
+  /** Calls `listener` whenever `status.connected` or `status.current` changes. Returns the function that removes it. */
   onStatus(listener: (status: LiveStatus) => unknown): () => void {
     checkCallback('listener', listener);
     const notify = () => {

@@ -166,10 +166,30 @@ test('a configuration without keys keeps its last good value and file', async ()
   await until(() => allowing.value.n === 3);
   await assert.rejects(client.config('emptied/', schema, { file: join(file, 'missing') }), /writable directory/);
   await using keeping = await client.config('emptied/', schema, { file });
+  const events: [connected: boolean, current: boolean, n: number][] = [];
+  keeping.onStatus(({ connected, current }) => events.push([connected, current, keeping.value.n]));
   await t.deletePrefix('emptied/');
   await until(() => allowing.value.n === 0 && warnings.some((message) => message.includes('no keys')));
   await using restarted = await client.config('emptied/', schema, { file });
   assert.deepEqual([keeping.value.n, restarted.value.n], [3, 3]);
+  assert.deepEqual([keeping.status.current, restarted.status.current, allowing.status.current], [false, false, true]);
+  for (const n of ['4', '5']) await t.put('emptied/n', n);
+  await until(() => keeping.value.n === 5 && restarted.status.current);
+  assert.deepEqual(events, [
+    [true, false, 3],
+    [true, true, 4],
+  ]);
+});
+
+test('a rejection is reported once', async () => {
+  const { warnings, settings } = recordWarnings();
+  await t.put('rejected/n', '1');
+  await using config = await server.client(settings).config('rejected/', z.object({ n: z.int() }));
+  await t.put('rejected/n', 'many');
+  await t.put('rejected/other', '1');
+  await t.put('rejected/n', '2');
+  await until(() => config.value.n === 2);
+  assert.deepEqual([warnings.length, config.status.current], [1, true]);
 });
 
 test('a configuration skips changes only if it is far behind', async () => {
@@ -257,7 +277,7 @@ test('a live value reports an outage once, and a refused value ages', async () =
   await using saved = await server
     .client({ ...late.settings, timeout: '2s' })
     .config('live/', (tree) => tree.n, { storage });
-  assert.deepEqual(saved.status, { connected: false, age: Infinity });
+  assert.deepEqual(saved.status, { current: false, connected: false, age: Infinity });
   await until(() => !live.status.connected);
   assert.ok(live.status.age >= 6000);
   await server.start();

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { Conflict, Held, type Live, Lock, type Registration, Tenure, TenureError } from '@tenure/client';
 
 type Texts = Record<'id' | 'call' | 'key' | 'value' | 'name' | 'owner' | 'address' | 'prefix' | 'file', string>;
-type Optional = Partial<{ cas: number; wait: number; via: string; fails: boolean }>;
+type Optional = Partial<{ cas: number; wait: number; via: string; fails: boolean; allow_empty: boolean }>;
 type Call = Texts & Optional & { amount: number; ttl: number; initial: boolean };
 
 const t = Tenure.fromEnv({ timeout: `${process.env.SCENARIO_TIMEOUT}s` });
@@ -88,10 +88,13 @@ async function execute(call: Call): Promise<object> {
     }
     case 'services':
       return follow(id, await t.services(name), (all) => ({ addresses: all.map((one) => one.address) }));
-    case 'config':
-      return follow(id, await t.config(call.prefix, parseSettings, { file: call.file }), (settings) => settings);
+    case 'config': {
+      const options = { file: call.file, allowEmpty: call.allow_empty };
+      const parse = call.allow_empty ? (tree: object) => tree : parseSettings;
+      return follow(id, await t.config(call.prefix, parse, options), (settings) => settings);
+    }
     case 'status':
-      return { current: liveValues.get(call.via)?.status.connected };
+      return { current: liveValues.get(call.via)?.status.current };
     default:
       throw new Error(`unknown call ${call.call}`);
   }

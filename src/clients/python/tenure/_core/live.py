@@ -14,13 +14,14 @@ import tempfile
 import weakref
 from collections.abc import Awaitable, Callable
 from pathlib import Path
+from typing import Literal
 
 from .._errors import Invalid
 from .._values import Instance, Revision, Status, to_bytes
 from .calls import Body
 from .config_schema import check_schema, read_tree
 from .engine import Engine, Job, log
-from .freshness import Freshness
+from .freshness import Freshness, Origin
 from .http.failure import Failure, Kind
 from .http.settings import File
 from .http.transport import Transport, parse_object
@@ -75,21 +76,29 @@ async def follow_prefix[T](
         freshness.set_connected(False)
 
 
+def check_empty(prefix: str, accept: Literal["never", "always", "same-store"], is_other_store: bool = False) -> None:
+    """Decides what an empty prefix means. Raises `Invalid` if it must not replace the last good value.
+
+    A configuration needs keys unless the program says otherwise. A service may lose its last instance, but in a store
+    that was replaced or set back, missing instances have not deregistered.
+    """
+    if accept == "never":
+        fix = "check the prefix and the namespace, or pass `allow_empty=True`"
+        raise Invalid(f"there are no keys below {prefix!r}: {fix}")
+    if accept == "same-store" and is_other_store:
+        raise Invalid(f"the store was replaced or set back, and has no instances below {prefix!r}")
+
+
 def follow_services(name: str) -> Source[list[Instance]]:
-    prefix = service_prefix(name).encode()
+    prefix = service_prefix(name)
 
     async def body(freshness: Freshness, transport: Transport, job: Job[list[Instance]]) -> None:
         instances: dict[bytes, Instance] = {}
-        # The store and the revision that the published list comes from.
-        store: str | None = None
-        number = 0
 
         async def deliver(revision: Revision) -> None:
-            nonlocal store, number
-            is_other_store = (
-                revision.is_snapshot and number > 0 and (revision._store != store or revision.number < number)
-            )
+            origin = freshness.origin
             if revision.is_snapshot:
+                origin.is_replaced |= revision._store != origin.store or revision.number < origin.revision
                 instances.clear()
             for change in revision.changes:
                 instances.pop(change.key, None)
@@ -99,16 +108,16 @@ def follow_services(name: str) -> Source[list[Instance]]:
                         instances[change.key] = decode_instance(change.key, change.value)
                     except Invalid as error:
                         log.warning("ignoring %r: %s", change.name, error)
-            # In a store that was replaced or set back, missing instances have not deregistered.
-            if not instances and (freshness.is_rejecting or (is_other_store and job.result())):
-                if not freshness.is_rejecting:
-                    log.warning("the store was replaced and has no instances of %r, so the last ones stay", name)
-                freshness.is_rejecting = True
-                return
-            store, number, freshness.is_rejecting = revision._store, revision.number, False
+            try:
+                if not instances and job.is_ready() and job.result():
+                    check_empty(prefix, "same-store", origin.is_replaced)
+            except Invalid as error:
+                return freshness.keep_last_value("list of instances", error)
+            freshness.origin = Origin(revision._store, revision.number)
             publish_if_new(job, [instances[key] for key in sorted(instances)])
+            freshness.set_rejection(None)
 
-        await follow_prefix(freshness, transport, prefix, deliver, job)
+        await follow_prefix(freshness, transport, prefix.encode(), deliver, job)
 
     return body
 
@@ -147,12 +156,12 @@ class ConfigSource[T]:
                 # The program's validators and the disk must not delay renewals.
                 read = functools.partial(self._read_and_save, origin, dict(values), dict(types), not job.is_ready())
                 publish_if_new(job, await run_blocking(read))
-                freshness.is_rejecting = False
+                freshness.set_rejection(None)
             except Invalid as error:
-                freshness.is_rejecting = True
                 if job.is_ready():
-                    log.warning("keeping the last good configuration: %s", error)
+                    freshness.keep_last_value("configuration", error)
                 else:
+                    freshness.set_rejection(str(error))
                     await self._start_from_file(job, origin, error)
 
         try:
@@ -182,9 +191,8 @@ class ConfigSource[T]:
         return None
 
     def _read(self, values: dict[str, str], types: dict[str, str]) -> T:
-        if not values and not self._allow_empty:
-            fix = "check the prefix and the namespace, or pass `allow_empty=True`"
-            raise Invalid(f"there are no keys below {self._prefix!r}: {fix}")
+        if not values:
+            check_empty(self._prefix, "always" if self._allow_empty else "never")
         return read_tree(self._schema, self._prefix, values, types)
 
     def _read_and_save(self, origin: str, values: dict[str, str], types: dict[str, str], is_first: bool) -> T:
@@ -224,14 +232,15 @@ class Subscription[T]:
 
     def prepare(self) -> Body[T]:
         """Returns the body of the next job, which the caller starts and passes to `adopt`."""
-        self.freshness = Freshness(self._name, self.freshness.confirmed_at)
+        self.freshness = Freshness(self._name, self.freshness.confirmed_at, self.freshness.origin)
         return functools.partial(self._source, self.freshness)
 
     def adopt(self, job: Job[T]) -> None:
         self._follow(job)
         self._seen = job.result()
         # A job that has a value and no outage is about to confirm that value.
-        self._was_connected = self.freshness.is_connected is not False
+        is_connected = self.freshness.is_connected is not False
+        self._reported_flags = (is_connected, is_connected and self.freshness.rejection is None)
 
     def copy(self) -> Subscription[T]:
         return Subscription(self.engine, self._name, self._source)
@@ -266,12 +275,16 @@ class Subscription[T]:
         self._catch_up()
         return self.freshness.status()
 
+    def _status_flags(self) -> tuple[bool, bool]:
+        status = self.status()
+        return status.connected, status.current
+
     def is_status_settled(self) -> bool:
-        return self.status().connected != self._was_connected or self.job.is_done()
+        return self._status_flags() != self._reported_flags or self.job.is_done()
 
     def report_status_change(self) -> bool:
-        was_connected, self._was_connected = self._was_connected, self.status().connected
-        return was_connected != self._was_connected
+        before, self._reported_flags = self._reported_flags, self._status_flags()
+        return before != self._reported_flags
 
     def take(self) -> T:
         self._seen = self.value()

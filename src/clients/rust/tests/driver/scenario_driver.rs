@@ -34,7 +34,7 @@ enum Call {
     Release { via: String },
     Watch { prefix: String, initial: bool },
     Services { name: String },
-    Config { prefix: String, file: String },
+    Config { prefix: String, file: String, allow_empty: Option<bool> },
     Status { via: String },
 }
 
@@ -42,6 +42,12 @@ enum Call {
 struct Settings {
     color: String,
     workers: u32,
+}
+
+#[derive(Debug, Clone, Deserialize, Serialize)]
+struct OptionalSettings {
+    color: Option<String>,
+    workers: Option<u32>,
 }
 
 #[derive(Debug, Clone)]
@@ -153,11 +159,15 @@ impl Task {
                 };
                 self.follow(t.live_services(&name).await?, to_fields).await
             }
-            Call::Config { prefix, file } => {
+            Call::Config { prefix, file, allow_empty: Some(true) } => {
+                let config = t.config::<OptionalSettings>(prefix).file(file).allow_empty();
+                self.follow(config.live().await?, |settings| json!(settings)).await
+            }
+            Call::Config { prefix, file, .. } => {
                 self.follow(t.config::<Settings>(prefix).file(file).live().await?, |settings| json!(settings)).await
             }
             Call::Status { via } => {
-                let is_current = self.statuses().get(&via).is_some_and(|read| read().connected);
+                let is_current = self.statuses().get(&via).is_some_and(|read| read().current);
                 json!({ "current": is_current })
             }
         })

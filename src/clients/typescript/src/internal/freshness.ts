@@ -9,8 +9,8 @@ const OUTAGE_AFTER_MS = 6000;
 export class Freshness {
   readonly listeners = new Set<() => void>();
   isConnected = false;
-  /** Whether the value reflects the newest keys that were read. It does not while the parser refuses them. */
-  isAccepted = false;
+  /** Whether the value reflects the newest keys that were read. It does not while the last good value is kept. */
+  #isAccepted = false;
   #isOutageReported = false;
   #confirmedAt = -Infinity;
   #cancelTimer: () => void = ignore;
@@ -30,10 +30,20 @@ export class Freshness {
     return now() - this.#confirmedAt;
   }
 
+  get isCurrent(): boolean {
+    return this.isConnected && this.#isAccepted;
+  }
+
+  setAccepted(isAccepted: boolean): void {
+    if (isAccepted === this.#isAccepted) return;
+    this.#isAccepted = isAccepted;
+    if (this.isConnected) this.#notify();
+  }
+
   /** Records that the keys that were read include every change up to this time. */
   confirm(at: number): void {
     if (this.lifetime.aborted) return;
-    if (this.isAccepted) this.#confirmedAt = Math.max(this.#confirmedAt, at);
+    if (this.#isAccepted) this.#confirmedAt = Math.max(this.#confirmedAt, at);
     this.#cancelTimer();
     this.#cancelTimer = schedule(now() + OUTAGE_AFTER_MS, () => {
       this.cluster.report(`${this.prefix} is disconnected, and keeps its last value: no member confirms it`);
@@ -53,6 +63,10 @@ export class Freshness {
   #setConnected(isConnected: boolean): void {
     if (isConnected === this.isConnected) return;
     this.isConnected = isConnected;
+    this.#notify();
+  }
+
+  #notify(): void {
     for (const listener of [...this.listeners]) listener();
   }
 }
