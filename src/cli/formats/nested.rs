@@ -153,11 +153,6 @@ impl<'a> Nested<'a> {
     }
 }
 
-/// Consul keeps an empty key for each folder. It is no setting.
-pub(crate) fn is_folder_marker(entry: &Entry) -> bool {
-    entry.value.as_deref() == Some("") && entry.key_bytes().ends_with(b"/")
-}
-
 pub(crate) fn require_text(entry: &Entry) -> Result<&str, CliError> {
     let problem = || CliError::other(format!("{}: the value is not text", escape_bytes(&entry.key_bytes())));
     entry.value.as_deref().ok_or_else(problem)

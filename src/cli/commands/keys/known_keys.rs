@@ -52,7 +52,6 @@ fn build_delete(key: Vec<u8>, revision: i64) -> WatchEvent {
         key,
         value,
         is_masked: false,
-        content_type: None,
         reason,
         message: None,
         previous: None,

@@ -1,5 +1,6 @@
 //! The commands that read, write and follow keys.
 
+pub(in crate::commands) mod cache_file;
 pub(crate) mod copy;
 pub(crate) mod edit;
 pub(super) mod follow;

@@ -12,7 +12,7 @@ use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::indexed::{SpringVariables, list_properties};
 use crate::formats::manifest::write_manifest;
-use crate::formats::nested::{Nested, is_folder_marker};
+use crate::formats::nested::Nested;
 use crate::formats::render::{self, NamedValue};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
@@ -199,7 +199,7 @@ async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<
             require_values(&gathered)?;
             reject_neighbours(session, prefix, gathered.iter().map(Entry::key_bytes))?;
             require_settings(args, &gathered, prefix)?;
-            gathered.retain(|entry| session.mode != Mode::Env || !is_folder_marker(entry));
+            gathered.retain(|entry| session.mode != Mode::Env || !entry.is_folder_marker());
             print_in_config_format(session, args, &gathered, prefix)
         }
     }
@@ -207,7 +207,7 @@ async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<
 
 /// Output that is meant as a program's settings would replace the good ones, if the prefix is misspelled.
 fn require_settings(args: &Get, entries: &[Entry], prefix: &[u8]) -> Result<(), CliError> {
-    if args.allow_empty || !entries.iter().all(is_folder_marker) {
+    if args.allow_empty || !entries.iter().all(Entry::is_folder_marker) {
         return Ok(());
     }
     let hint = "check the prefix with `tenure ls`, or add --allow-empty if it may have no keys";
@@ -239,7 +239,7 @@ async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) 
     require_values(&page.items)?;
     require_settings(args, &page.items, prefix)?;
     if let Some(name) = manifest {
-        page.items.retain(|entry| !is_folder_marker(entry));
+        page.items.retain(|entry| !entry.is_folder_marker());
         let text = write_manifest(name, &page.items, prefix, print_warning)?;
         return session.out.print_value(text.as_bytes());
     }
@@ -255,7 +255,7 @@ fn skip_secrets(args: &Get, entries: &mut Vec<Entry>, prefix: &[u8]) -> Result<(
     for entry in &secrets {
         print_warning(&format!("{} {SKIPPED_SECRET}", escape_bytes(&entry.key_bytes())));
     }
-    if secrets.is_empty() || args.allow_empty || !entries.iter().all(is_folder_marker) {
+    if secrets.is_empty() || args.allow_empty || !entries.iter().all(Entry::is_folder_marker) {
         return Ok(());
     }
     let error = CliError::new(NOT_FOUND, "all selected keys are secret, so the tree would be empty");

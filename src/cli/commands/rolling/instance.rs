@@ -148,6 +148,10 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         let mut has_turn = self.has_turn.subscribe();
         loop {
             let is_in_turn = *has_turn.borrow_and_update();
+            // A change may have been taken back just before the turn, and its event be still on the way.
+            if is_in_turn {
+                source.list_again();
+            }
             self.read(source).await;
             if self.planner.borrow().has_unknown_version() {
                 self.read_replacement(source).await;
@@ -159,6 +163,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
                 _ = has_turn.changed() => self.is_turn_ready.set(false),
                 // A restore ends the registration, so the next one must not say that the keys are as they were.
                 () = self.fleet.registry.lost.notified() => {
+                    source.list_again();
                     self.planner.borrow_mut().set_newest(None);
                     self.fleet.registry.publish(self.plan().status);
                 }

@@ -77,6 +77,9 @@ pub(super) trait Source<V> {
     /// Returns when it is worth reading again.
     async fn wait_for_change(&mut self);
 
+    /// Makes the next read ask the cluster, and not rely on what a watch has delivered so far.
+    fn list_again(&mut self);
+
     /// Whether the program still has what it was last given.
     fn is_in_effect(&self, _value: &V) -> bool {
         true

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use tenure_client::internal::mirror::{State, Target};
 
 /// How the instances know a version without its values.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +22,14 @@ pub(in crate::commands) type KeyRevisions = BTreeMap<Vec<u8>, i64>;
 pub(in crate::commands) struct Origin {
     pub(in crate::commands) store_revision: i64,
     pub(in crate::commands) keys: Rc<KeyRevisions>,
+}
+
+impl Origin {
+    pub(in crate::commands) fn new<'a>(state: &State, targets: impl IntoIterator<Item = &'a Target>) -> Self {
+        let entries = targets.into_iter().flat_map(|target| state.list(target));
+        let keys = entries.map(|(key, entry)| (key.to_vec(), entry.mod_revision));
+        Self { store_revision: state.revision(), keys: Rc::new(keys.collect()) }
+    }
 }
 
 /// A delete or a restore between a version and the newest one. Unlike a write, it leaves no trace once it is compacted.

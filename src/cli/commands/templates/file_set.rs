@@ -6,7 +6,6 @@
 
 use crate::client::Entry;
 use crate::exit::CliError;
-use crate::formats::nested::is_folder_marker;
 use crate::output::escape_bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -56,7 +55,7 @@ impl FileSet {
         notes: &mut BTreeSet<String>,
     ) -> Result<Self, CliError> {
         let (mut files, mut secrets) = (BTreeMap::new(), BTreeSet::new());
-        for entry in entries.iter().filter(|entry| !is_folder_marker(entry)) {
+        for entry in entries.iter().filter(|entry| !entry.is_folder_marker()) {
             let key = entry.key_bytes();
             let refuse = |why: &str| CliError::other(format!("{} cannot be a file: {why}", escape_bytes(&key)));
             let path = to_path(&key[prefix.len()..]).map_err(refuse)?;

@@ -215,6 +215,8 @@ impl Source<Vec<u8>> for Updater<'_> {
         }
     }
 
+    fn list_again(&mut self) {}
+
     fn is_in_effect(&self, contents: &Vec<u8>) -> bool {
         self.target.is_in_effect(contents)
     }

@@ -20,7 +20,7 @@ use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_sourc
 use crate::commands::services::absent::{Absence, Cause, fetch_absences, list_reason_prefixes};
 use crate::commands::services::vanished::{LastInstances, describe_vanished, fetch_position};
 use crate::exit::{CliError, NOT_FOUND};
-use crate::formats::nested::{Nested, is_folder_marker, parse_stored_file, read_document, require_text, spell_nested};
+use crate::formats::nested::{Nested, parse_stored_file, read_document, require_text, spell_nested};
 use crate::formats::numbers::{spell_document, spell_instance};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::escape_bytes;
@@ -358,7 +358,7 @@ impl<'a> Renderer<'a> {
             (_, None) => None,
             (Lookup::Key(_) | Lookup::StoredFile(_), Some(entry)) => Some(require_text(entry)?.into()),
             (Lookup::Tree(prefix), _) => {
-                page.items.retain(|entry| !is_folder_marker(entry));
+                page.items.retain(|entry| !entry.is_folder_marker());
                 let nested = Nested::from_entries(&page.items, prefix.as_bytes(), &schema)?;
                 let mut data = nested.to_data()?;
                 spell_nested(&mut data, &nested);

@@ -307,7 +307,7 @@ impl<T: Clone + Send + Sync + 'static> Live<T> {
         self.receiver.status()
     }
 
-    /// Blocks until [`Status::connected`] has changed since the last call.
+    /// Blocks until [`Status::connected`] or [`Status::current`] has changed since the last call.
     pub fn wait_for_status_change(&mut self) -> Result<Status> {
         let mut receiver = self.receiver.clone();
         self.worker.wait_for(async move { receiver.status_changed().await })?;

@@ -13,6 +13,9 @@ use tokio::sync::watch;
 pub struct Status {
     /// Whether the cluster answered the last check. There is one at least every two seconds.
     pub connected: bool,
+    /// Whether the cluster answers, and the value is what it stores. This is false while a last good value is kept in
+    /// place of keys that are gone or do not fit, and for a value that comes from its file.
+    pub current: bool,
     /// The time since the cluster last confirmed the value, which is normally a few seconds at most. It also grows while
     /// the last good value is kept in place of what is stored. It is `None` for a value that comes from its file.
     pub age: Option<Duration>,
@@ -30,10 +33,11 @@ impl<T> Live<T> {
     #[must_use]
     pub fn status(&self) -> Status {
         let (contact, is_updated) = (*self.contact.borrow(), self.contact.has_changed().is_ok());
-        Status { connected: contact.is_connected && is_updated, age: contact.confirmed_at.map(Instant::elapsed) }
+        let (connected, current) = (contact.is_connected && is_updated, contact.is_current() && is_updated);
+        Status { connected, current, age: contact.confirmed_at.map(Instant::elapsed) }
     }
 
-    /// Waits until [`Status::connected`] has changed since the last call.
+    /// Waits until [`Status::connected`] or [`Status::current`] has changed since the last call.
     ///
     /// # Errors
     /// The value is no longer updated, for example because the permission to read it was taken away.

@@ -31,7 +31,6 @@ pub struct Change {
     pub key: Vec<u8>,
     /// The new value, or `None` if the key was deleted or has expired.
     pub value: Option<Vec<u8>>,
-    pub(crate) content_type: Option<String>,
 }
 
 impl Change {
@@ -101,11 +100,6 @@ impl WatchBuilder {
         Self { tenure: tenure.clone(), plan }
     }
 
-    pub(crate) fn with_freshness(mut self, freshness: &Freshness) -> Self {
-        self.plan.freshness = freshness.clone();
-        self
-    }
-
     /// Starts with a snapshot of the watched keys. If the watch later misses changes because they were compacted or the
     /// store was replaced, it delivers a new snapshot instead of [`Error::Compacted`].
     pub fn initial(mut self) -> Self {
@@ -145,11 +139,7 @@ async fn next_revision(mut follower: Follower) -> Result<Option<(Revision, Follo
             Step::Changes(number, events) => (number, false, events),
             Step::Probed(_) => continue,
         };
-        let to_change = |event: WatchEvent| Change {
-            content_type: event.content_type.clone(),
-            key: event.key,
-            value: event.is_put.then_some(event.value),
-        };
+        let to_change = |event: WatchEvent| Change { key: event.key, value: event.is_put.then_some(event.value) };
         let changes = events.into_iter().map(to_change).collect();
         return Ok(Some((Revision { number, is_snapshot, changes }, follower)));
     }

@@ -12,6 +12,8 @@ pub const SERVICES_PREFIX: &str = "services/";
 pub const MAINTENANCE_PREFIX: &str = "_tenure/maintenance/";
 /// A running instance keeps a key here while its check fails. The value is the check's message.
 pub const FAILING_PREFIX: &str = "_tenure/failing/";
+/// The keys below these say why an instance is absent. They can change while `services/` does not.
+pub const REASON_PREFIXES: [&str; 2] = [MAINTENANCE_PREFIX, FAILING_PREFIX];
 /// A deletion's message begins with this if a failed check has caused it.
 pub const CHECK_FAILED_TAG: &str = "check-failed: ";
 /// A revoke's message begins with this if the lease's holder may still be running.
@@ -21,6 +23,12 @@ pub const RESOLVER_FIELD: &str = "Addr";
 /// The largest value that a registration may store.
 pub const INSTANCE_BYTES_MAX: usize = 64 << 10;
 const NAME_BYTES_MAX: usize = 200;
+
+/// Returns the key of the instance whose absence this key explains.
+pub fn reason_key_to_instance_key(key: &[u8]) -> Option<Vec<u8>> {
+    let name = REASON_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix.as_bytes()))?;
+    Some([SERVICES_PREFIX.as_bytes(), name].concat())
+}
 
 /// Refuses a registration whose value is too large.
 pub fn check_instance_size(bytes: usize) -> Result<(), String> {

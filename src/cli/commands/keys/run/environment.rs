@@ -60,7 +60,6 @@ pub(super) struct Layer<'a> {
     prefix: &'a [u8],
     naming: Naming<'a>,
     keys_by_name: BTreeMap<String, Vec<u8>>,
-    key_count: usize,
 }
 
 impl PartialEq for Environment {
@@ -79,7 +78,7 @@ impl Environment {
     }
 
     pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8], naming: Naming<'a>) -> Layer<'a> {
-        Layer { environment: self, prefix, naming, keys_by_name: BTreeMap::new(), key_count: 0 }
+        Layer { environment: self, prefix, naming, keys_by_name: BTreeMap::new() }
     }
 
     /// Call this after the last layer. Returns a warning about the names, if there is one.
@@ -114,13 +113,7 @@ pub(super) fn explain_reservation(name: &str, allowed: &[String]) -> Option<Stri
 }
 
 impl Layer<'_> {
-    /// Whether no key was added.
-    pub(super) fn is_empty(&self) -> bool {
-        self.key_count == 0
-    }
-
     pub(super) fn add(&mut self, entry: &Entry) -> Result<(), CliError> {
-        self.key_count += 1;
         let (key, prefix) = (entry.key_bytes(), self.prefix);
         if self.naming.style == Style::Plain {
             return self.add_variable(NamedValue::from_pair_as_variable((key, entry.value_bytes()), prefix)).map(drop);

@@ -8,24 +8,16 @@ mod environment;
 mod process;
 mod reserved;
 
-use super::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
-use super::pages::Pager;
 use crate::args::{RawBytes, RunArgs};
-use crate::client::{Method, Request};
 use crate::commands::folders::reject_neighbours;
-use crate::commands::masking::require_values;
-use crate::commands::rolling::{
-    Beginning, Change, Fleet, KeyRevisions, Origin, Program as _, Source, Version, hash_source,
-};
-use crate::commands::services::vanished::fetch_position;
+use crate::commands::rolling::{Beginning, Change, Fleet, Origin, Program as _, Source, Version, hash_source};
 use crate::exit::{CliError, NOT_FOUND, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
-use crate::formats::nested::is_folder_marker;
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note, print_warning};
 use cache::Cache;
 use environment::{Environment, Naming, Style};
 use process::Process;
-use tenure_client::internal::follow::Position;
+use tenure_client::internal::mirror::{Emptiness, Mirror, Need, Options, State, Target};
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
     session.reject_curl("run")?;
@@ -36,26 +28,16 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
     session.client.keep_serving();
     session.client.repeat_reads();
     let fleet = Fleet::new(&args.rollout, "run", &session.client)?;
-    let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args)).transpose()?;
-    let mut keys = Keys {
-        session,
-        args,
-        cache: cache.as_ref(),
-        accepted: cache.as_ref().and_then(Cache::load_position),
-        revision: None,
-        last_change: LastChange::default(),
-        reported: None,
-        warning: None,
-    };
-    let mut current = keys.read_or_load(fleet.as_ref()).await.map_err(|error| CliError::Failed {
-        message: error.message(),
-        hint: error.hint(),
-        code: WRAPPER_FAILED,
-    })?;
+    let fail =
+        |error: CliError| CliError::Failed { message: error.message(), hint: error.hint(), code: WRAPPER_FAILED };
+    let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args));
+    let cache = cache.transpose().map_err(fail)?;
+    let mut keys = Keys::new(session, args, cache.as_ref());
+    let mut current = Box::pin(keys.read_or_load(fleet.as_ref())).await.map_err(fail)?;
     let mut process = Process::new(args, cache.as_ref())?;
     if let Some(fleet) = fleet {
         let beginning =
-            Beginning::Starting { newest: current, cached: cache.as_ref().and_then(|cache| cache.load().ok()) };
+            Beginning::Starting { newest: current, cached: cache.as_ref().and_then(|cache| cache.saved.clone().ok()) };
         return Err(fleet.follow(&mut keys, &mut process, beginning).await);
     }
     loop {
@@ -69,26 +51,16 @@ fn hash_prefixes(args: &RunArgs) -> u32 {
     hash_source(&args.prefixes.iter().map(|prefix| &prefix.0[..]).collect::<Vec<_>>().join(&0))
 }
 
-/// Whether a prefix that is empty now has lost its keys. In another store or at an earlier revision, they may only not
-/// be back yet.
-fn is_continuation(accepted: &Position, now: &Position) -> bool {
-    accepted.store.is_some() && accepted.store == now.store && accepted.revision <= now.revision
-}
-
-/// Each prefix needs keys of its own: without a mistyped overlay, the command would run with the wrong settings.
-fn check_empty_prefix(args: &RunArgs, prefix: &RawBytes) -> Result<(), CliError> {
-    if args.allow_empty.as_ref().is_some_and(|named| named.is_empty() || named.contains(prefix)) {
-        return Ok(());
-    }
-    let prefix = escape_bytes(&prefix.0);
-    Err(CliError::Failed {
-        message: format!("no key begins with {prefix}"),
+fn empty_prefix_error(emptiness: Emptiness<'_>) -> CliError {
+    let prefix = escape_bytes(emptiness.target().name());
+    CliError::Failed {
+        message: format!("no key begins with {prefix}{}", emptiness.describe_cause()),
         hint: Some(format!("check the prefix and the namespace; if it may be empty, add --allow-empty {prefix}")),
         code: NOT_FOUND,
-    })
+    }
 }
 
-/// Only `check_empty_prefix` makes such an error. One from a member is a `CliError::Client`.
+/// Only `empty_prefix_error` makes such an error. One from a member is a `CliError::Client`.
 fn is_empty_prefix(error: &CliError) -> bool {
     matches!(error, CliError::Failed { code: NOT_FOUND, .. })
 }
@@ -103,17 +75,16 @@ fn describe_problem(error: &CliError) -> String {
     }
 }
 
-/// Reads and watches the prefixes.
+/// Turns the prefixes into environments.
 struct Keys<'a> {
-    session: &'a mut Session,
+    session: &'a Session,
     args: &'a RunArgs,
     cache: Option<&'a Cache<'a>>,
-    /// Where the keys last made a valid environment, in this process or in the one that wrote the cache. With a single
-    /// prefix, it is not needed.
-    accepted: Option<Position>,
-    /// The revision of the last read, even if its keys made no valid environment. `None` if the read failed.
-    revision: Option<i64>,
-    last_change: LastChange,
+    prefixes: Vec<Target>,
+    mirror: Mirror,
+    /// Each prefix needs keys of its own, unless a rollout has shown that none is mistyped. Without a mistyped overlay,
+    /// the command would run with the wrong settings.
+    need: Need,
     /// The problem of the last read, if it had one.
     reported: Option<String>,
     /// The last warning about names, so that it is not repeated.
@@ -121,19 +92,24 @@ struct Keys<'a> {
 }
 
 impl<'a> Keys<'a> {
-    fn list_targets(&self) -> Vec<Followed<'a>> {
-        self.args.prefixes.iter().map(|prefix| Followed { parameter: "prefix", name: &prefix.0 }).collect()
+    fn new(session: &'a Session, args: &'a RunArgs, cache: Option<&'a Cache<'a>>) -> Self {
+        let prefixes: Vec<_> = args.prefixes.iter().map(|prefix| Target::Prefix(prefix.0.clone())).collect();
+        let options = Options { is_read_once: !args.restart && cache.is_none(), ..Options::default() };
+        let provenance = cache.map(|cache| cache.provenance.borrow().clone()).unwrap_or_default();
+        let mirror = Mirror::new(session.client.clone(), prefixes.clone(), options).with_copy(&provenance, []);
+        Self { session, args, cache, prefixes, mirror, need: Need::KnownPrefix, reported: None, warning: None }
     }
 
-    /// Falls back to the cache in an outage, or if a prefix is empty that must not be. With `--rolling`, it falls back to the last good
-    /// revision or the cache if the keys make no valid environment. The cache must not get around a refusal.
+    /// Falls back to the cache in an outage, or if a prefix is empty that must not be. With `--rolling`, it falls back to
+    /// the last good revision or the cache if the keys make no valid environment. The cache must not get around a refusal.
     async fn read_or_load(&mut self, fleet: Option<&Fleet<'_>>) -> Result<Version<Environment>, CliError> {
-        let read = self.try_read(None).await;
+        let read = self.try_read().await;
         let is_bad_change = |error: &CliError| fleet.is_some() && !matches!(error, CliError::Client(_));
         if let Some((error, fleet)) = read.as_ref().err().filter(|error| is_bad_change(error)).zip(fleet)
             && let Some(good) = Box::pin(fleet.find_safer_start(self, None)).await
         {
             print_note(&format!("run: {}; starting with the last revision that worked", error.message()));
+            self.need = Need::Prefix;
             return Ok(good);
         }
         let allows_cache = |error: &CliError| {
@@ -142,14 +118,14 @@ impl<'a> Keys<'a> {
                 || (is_empty_prefix(error) && !self.args.fail_if_empty)
         };
         match (read, self.cache) {
-            (Err(error), Some(cache)) if allows_cache(&error) => match cache.load() {
+            (Err(error), Some(cache)) if allows_cache(&error) => match cache.saved.clone() {
                 Ok(cached) => {
                     let (problem, path) = (describe_problem(&error), cache.path.display());
                     print_note(&format!("run: {problem}; starting with the cached variables in {path}"));
                     Ok(cached)
                 }
                 Err(_) if is_empty_prefix(&error) => Err(error),
-                Err(unusable) => Err(error.with_hint(format!("the cache cannot be used: {}", unusable.message()))),
+                Err(why) => Err(error.with_hint(format!("cannot use {}: {why}", cache.path.display()))),
             },
             (read, _) => read,
         }
@@ -158,80 +134,71 @@ impl<'a> Keys<'a> {
     fn report(&mut self, problem: Option<String>) {
         match &problem {
             _ if problem == self.reported => {}
-            Some(problem) => print_note(&format!("run: {problem}; the command keeps its current environment")),
-            None => print_note("run: the keys can be used again"),
+            Some(problem) => print_note(&format!("run: not current: {problem}; the command keeps its environment")),
+            None => print_note("run: current again"),
         }
         self.reported = problem;
     }
 
-    /// Reads all prefixes at one revision, by default the newest.
-    async fn try_read(&mut self, mut revision: Option<i64>) -> Result<Version<Environment>, CliError> {
-        let (mut environment, mut keys, mut in_history) = (Environment::default(), KeyRevisions::new(), None);
-        let style = match (self.args.spring_json, self.args.indexed_lists) {
+    async fn try_read(&mut self) -> Result<Version<Environment>, CliError> {
+        self.mirror.read_all().await?;
+        // The keys do not show a delete. A rollout must know of it, and it tells an overlay that was emptied from a
+        // mistyped one if the cache does not say where it comes from.
+        let lacks_provenance = |cache: &Cache<'_>| cache.saved.is_ok() && cache.provenance.borrow().read_at.is_none();
+        let last_change = match self.args.rollout.rolling.is_some() || self.cache.is_some_and(lacks_provenance) {
+            true => self.mirror.find_last_change(&self.prefixes).await?,
+            false => self.mirror.state().list_all().map(|(_, entry)| entry.mod_revision).max(),
+        };
+        let state = self.mirror.state();
+        let mut environment = self.build_environment(state)?;
+        self.cache.inspect(|cache| drop(cache.provenance.replace(state.to_provenance())));
+        if let Some(warning) = environment.finish().filter(|warning| self.warning.as_ref() != Some(warning)) {
+            print_warning(self.warning.insert(warning));
+        }
+        let change = Change { revision: last_change, source: self.source_hash() };
+        Ok(Version { value: environment, change, origin: Some(Origin::new(state, &self.prefixes)) })
+    }
+
+    fn build_environment(&self, state: &State) -> Result<Environment, CliError> {
+        let Self { args, prefixes, .. } = self;
+        let style = match (args.spring_json, args.indexed_lists) {
             (true, _) => Style::SpringJson,
             (false, true) => Style::SpringVariables,
             (false, false) => Style::Plain,
         };
-        let naming = Naming { keeps_case: self.args.keep_case, style, allowed: &self.args.allowed_variables };
-        let mut empty_prefixes = Vec::new();
-        self.revision = None;
-        for prefix in &self.args.prefixes {
-            let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
-            let mut pager = Pager::new(request.with_optional_param("revision", revision));
-            let mut layer = environment.add_layer(&prefix.0, naming);
-            while let Some(page) = pager.next_page(self.session).await? {
-                require_values(&page.items)?;
-                revision = revision.or(Some(page.revision));
-                keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
-                let mut settings = page.items.iter().filter(|entry| !is_folder_marker(entry));
-                if let Err(error) = settings.try_for_each(|entry| layer.add(entry)) {
-                    self.revision = revision;
-                    return Err(error);
-                }
-            }
-            empty_prefixes.extend(layer.is_empty().then_some(prefix));
+        let naming = Naming { keeps_case: args.keep_case, style, allowed: &args.allowed_variables };
+        let mut environment = Environment::default();
+        for prefix in prefixes {
+            let mut layer = environment.add_layer(prefix.name(), naming);
+            let mut settings = state.list(prefix).filter(|(_, entry)| !entry.is_folder_marker());
+            settings.try_for_each(|(_, entry)| layer.add(entry))?;
         }
-        // The keys do not show a delete, and only a rollout needs to know of it.
-        if let Some(revision) = revision.filter(|_| self.args.rollout.rolling.is_some()) {
-            in_history = find_last_change(&self.session.client, &self.list_targets(), revision).await?;
-        }
-        self.revision = revision;
-        for RawBytes(prefix) in &self.args.prefixes {
+        for RawBytes(prefix) in &args.prefixes {
             // A neighbour that another, longer prefix names is wanted.
             let is_named = |key: &[u8], other: &[u8]| other.len() > prefix.len() && key.starts_with(other);
-            let unnamed = keys.keys().filter(|key| !self.args.prefixes.iter().any(|other| is_named(key, &other.0)));
+            let keys = state.list_all().map(|(key, _)| key);
+            let unnamed = keys.filter(|key| !prefixes.iter().any(|other| is_named(key, other.name())));
             reject_neighbours(self.session, prefix, unnamed)?;
         }
-        let position = match (&self.args.prefixes[..], revision) {
-            ([first, _, ..], Some(revision)) => Some(fetch_position(&self.session.client, &first.0, revision).await?),
-            _ => None,
-        };
-        let has_lost_keys =
-            self.accepted.as_ref().zip(position.as_ref()).is_some_and(|(old, now)| is_continuation(old, now));
-        if !has_lost_keys || empty_prefixes.len() == self.args.prefixes.len() {
-            empty_prefixes.into_iter().try_for_each(|prefix| check_empty_prefix(self.args, prefix))?;
-        }
-        if let Some((cache, position)) = self.cache.zip(position.as_ref()) {
-            cache.set_position(position);
-        }
-        self.accepted = position;
-        if let Some(warning) = environment.finish().filter(|warning| self.warning.as_ref() != Some(warning)) {
-            print_warning(self.warning.insert(warning));
-        }
-        let last_change = self.last_change.update(keys.values().copied().max(), in_history, revision);
-        let origin = revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
-        Ok(Version { value: environment, change: Change { revision: last_change, source: self.source_hash() }, origin })
+        let may_be_empty = |prefix| args.allow_empty.as_ref().is_some_and(|all| all.is_empty() || all.contains(prefix));
+        let needs = args.prefixes.iter().map(|prefix| if may_be_empty(prefix) { Need::Nothing } else { self.need });
+        state.check_emptiness(prefixes.iter().zip(needs)).map_err(empty_prefix_error)?;
+        Ok(environment)
     }
 
     /// Waits until the keys make a valid environment that differs from `current`. Without `--restart`, it never returns.
     async fn wait_for_restart(&mut self, current: &Environment) -> Version<Environment> {
         if !self.args.restart {
+            self.mirror.retain_targets(|_| false);
             return std::future::pending().await;
         }
         loop {
             self.wait_for_change().await;
-            if let Some(newest) = self.read().await.filter(|newest| newest.value != *current) {
-                return newest;
+            match self.read().await {
+                Some(newest) if newest.value != *current => return newest,
+                // The same variables may now come from another store.
+                Some(same) => drop(self.cache.inspect(|cache| cache.save(&same))),
+                None => {}
             }
         }
     }
@@ -243,35 +210,22 @@ impl Source<Environment> for Keys<'_> {
     }
 
     async fn read(&mut self) -> Option<Version<Environment>> {
-        let read = self.try_read(None).await;
+        let read = self.try_read().await;
         self.report(read.as_ref().err().map(describe_problem));
         read.ok()
     }
 
     async fn read_at(&mut self, revision: i64) -> Result<Version<Environment>, CliError> {
         // That revision has worked, so an overlay that was empty then was meant to be.
-        let accepted = self.accepted.clone().map(|accepted| Position { revision, ..accepted });
-        let (session, args) = (&mut *self.session, self.args);
-        Keys {
-            session,
-            args,
-            cache: None,
-            accepted,
-            revision: None,
-            last_change: LastChange::default(),
-            reported: None,
-            warning: None,
-        }
-        .try_read(Some(revision))
-        .await
+        let past = Keys::new(self.session, self.args, None);
+        Keys { mirror: past.mirror.at_revision(revision), need: Need::Prefix, ..past }.try_read().await
     }
 
     async fn wait_for_change(&mut self) {
-        let (client, targets) = (&self.session.client, self.list_targets());
-        if let Some(outage) =
-            wait_for_changes_to_settle(client, &targets, self.revision, self.args.debounce, |_| {}).await
-        {
-            self.report(Some(CliError::from(outage).message()));
-        }
+        self.mirror.wait_for_change(self.args.debounce).await;
+    }
+
+    fn list_again(&mut self) {
+        self.mirror.list_again();
     }
 }

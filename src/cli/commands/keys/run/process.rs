@@ -101,9 +101,7 @@ impl Program<Environment> for Process<'_> {
     }
 
     fn keep(&mut self, version: &Version<Environment>) -> Result<(), Setback> {
-        if let Some(Err(error)) = self.cache.map(|cache| cache.save(version)) {
-            print_note(&format!("run: cannot write the cache: {}", error.message()));
-        }
+        self.cache.inspect(|cache| cache.save(version));
         Ok(())
     }
 }

@@ -8,21 +8,20 @@ mod value;
 
 use crate::internal::freshness::Freshness;
 use crate::internal::http::random;
+use crate::internal::mirror::{Mirror, Need, Options, RETRY_DELAY, State, Target, Update};
 use crate::internal::time::Instant;
 use crate::scope::spawn;
-use crate::{Error, Live, Result, Revision, Tenure, Watch};
+use crate::{Error, Live, Result, Tenure};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tenure_dial::internal::replace_file;
 use tokio::sync::watch;
 use value::Stored;
 
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Unlike a full disk, these errors do not pass.
 const WRONG_PATH_ERRORS: [ErrorKind; 4] =
     [ErrorKind::NotFound, ErrorKind::NotADirectory, ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem];
@@ -125,26 +124,26 @@ struct Source {
     freshness: Freshness,
 }
 
-/// An open watch, and the values up to what it has delivered.
-struct Mirror {
-    watch: Watch,
-    values: Values,
-}
-
 impl Source {
     fn origin(&self) -> String {
         format!("{}:{}", self.tenure.http.namespace().unwrap_or("default"), self.prefix)
     }
 
     async fn start<T: DeserializeOwned + Send + Sync + 'static>(self) -> Result<Live<T>> {
-        let (mut mirror, began) = (None, Instant::now());
-        // An open watch waits out every outage, even one that begins before its snapshot is complete.
+        let (prefix, began) = (Target::from_prefix(&*self.prefix), Instant::now());
+        let mirror = Mirror::new(self.tenure.http.clone(), [prefix], Options::default());
+        let mut mirror = mirror.with_freshness(self.freshness.clone());
+        // A mirror waits out every outage.
         let timeout = self.tenure.timeout;
-        let timed_out = || Error::unavailable(format!("no member has sent the configuration within {timeout:?}"));
         let first = tokio::time::timeout(timeout, self.next_value::<T>(&mut mirror, true)).await;
-        let first = match first.unwrap_or_else(|_| Err(timed_out())) {
+        let timed_out = |_| {
+            let cause = mirror.outage().map(|cause| format!(": {cause}")).unwrap_or_default();
+            Err(Error::unavailable(format!("no member has sent the configuration within {timeout:?}{cause}")))
+        };
+        let first = match first.unwrap_or_else(timed_out) {
             Err(error @ (Error::Unavailable(_) | Error::Invalid(_))) => {
                 let saved = self.file.as_deref().and_then(|file| load(file, &self.origin()));
+                let saved = saved.filter(|values| self.allows_empty || !values.is_empty());
                 let Some(saved) = saved.and_then(|values| self.parse(&values).ok()) else {
                     return Err(error);
                 };
@@ -166,33 +165,26 @@ impl Source {
         Ok(Live { receiver, contact })
     }
 
-    async fn follow<T: DeserializeOwned>(&self, mut mirror: Option<Mirror>, sender: &watch::Sender<T>) -> Error {
+    async fn follow<T: DeserializeOwned>(&self, mut mirror: Mirror, sender: &watch::Sender<T>) -> Error {
         loop {
             match self.next_value(&mut mirror, false).await {
                 Ok(value) => drop(sender.send_replace(value)),
                 // Without a code, it is a proxy's refusal.
                 Err(Error::Denied(cause)) if cause.code().is_some() => return Error::Denied(cause),
-                // `Freshness` logs an outage, and only once.
-                Err(Error::Unavailable(_)) => {}
                 Err(error) => tracing::warn!(prefix = self.prefix, %error, "keeping the last good configuration"),
             }
-            if mirror.is_none() {
+            if !mirror.is_watching() {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// Waits for the next revision, and returns the configuration after it. Opens a watch if `mirror` has none.
-    async fn next_value<T: DeserializeOwned>(&self, mirror: &mut Option<Mirror>, is_first: bool) -> Result<T> {
-        let open = || Mirror {
-            watch: self.tenure.watch(&self.prefix).initial().with_freshness(&self.freshness).stream(),
-            values: Values::new(),
-        };
-        let mut current = mirror.take().unwrap_or_else(open);
-        let revision = current.watch.next().await.unwrap_or_else(|| Err(Error::unavailable("the watch has ended")))?;
-        self.apply(&mut current.values, &revision);
-        let values = &mirror.insert(current).values;
-        let value = self.parse(values);
+    /// Waits for the next revision, and returns the configuration after it.
+    async fn next_value<T: DeserializeOwned>(&self, mirror: &mut Mirror, is_first: bool) -> Result<T> {
+        // `Freshness` logs an outage, and only once.
+        while let Update::Probed(_) = mirror.next().await? {}
+        let values = &self.list_values(mirror.state());
+        let value = self.check_emptiness(mirror.state()).and_then(|()| self.parse(values));
         self.freshness.set_rejecting(value.is_err());
         let value = value?;
         if let Some(file) = &self.file
@@ -210,29 +202,28 @@ impl Source {
         Ok(value)
     }
 
+    fn check_emptiness(&self, state: &State) -> Result<()> {
+        let need = if self.allows_empty { Need::Nothing } else { Need::KnownPrefix };
+        state.check_emptiness(state.targets().map(|prefix| (prefix, need))).map_err(|emptiness| {
+            Error::invalid(format!(
+                "there are no keys below {:?}{}: check the prefix and the namespace, or call `allow_empty()`",
+                self.prefix,
+                emptiness.describe_cause()
+            ))
+        })
+    }
+
     fn parse<T: DeserializeOwned>(&self, values: &Values) -> Result<T> {
-        if values.is_empty() && !self.allows_empty {
-            return Err(Error::invalid(format!(
-                "there are no keys below {:?}: check the prefix and the namespace, or call `allow_empty()`",
-                self.prefix
-            )));
-        }
         tree::deserialize(values).map_err(|why| Error::invalid(format!("{}{why}", self.prefix)))
     }
 
-    fn apply(&self, values: &mut Values, revision: &Revision) {
-        if revision.is_snapshot {
-            values.clear();
-        }
-        for change in &revision.changes {
-            let name = String::from_utf8_lossy(change.key.get(self.prefix.len()..).unwrap_or_default()).into_owned();
-            match change.text() {
-                Some(text) => {
-                    values.insert(name, Stored { text: text.into_owned(), content_type: change.content_type.clone() })
-                }
-                None => values.remove(&name),
-            };
-        }
+    fn list_values(&self, state: &State) -> Values {
+        let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let values = state.list_all().map(|(key, entry)| {
+            let stored = Stored { text: to_text(&entry.value_bytes()), content_type: entry.content_type.clone() };
+            (to_text(&key[self.prefix.len()..]), stored)
+        });
+        values.collect()
     }
 }
 

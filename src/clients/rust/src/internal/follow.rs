@@ -67,7 +67,7 @@ pub enum Update {
 }
 
 /// A revision that a store has had.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Position {
     pub revision: i64,
     pub store: Option<Arc<str>>,
@@ -168,7 +168,12 @@ impl Follower {
         let request = Request::new(Method::Get, "/v1/watch").flag("initial", plan.initial);
         let request = plan.targets.iter().fold(request, |request, key| request.append_param(plan.parameter, key));
         let target = plan.targets.first().map_or(&[][..], Vec::as_slice);
-        Self { is_patient: true, freshness: plan.freshness, ..Self::from_request(client, request, target, plan.after) }
+        Self::from_request(client, request, target, plan.after).be_patient(plan.freshness)
+    }
+
+    /// Waits for as long as it takes to reach the cluster, instead of failing the first step.
+    pub(crate) fn be_patient(self, freshness: Freshness) -> Self {
+        Self { is_patient: true, freshness, ..self }
     }
 
     /// Returns once the stream is open, or fails after `timeout`.
@@ -201,6 +206,11 @@ impl Follower {
     pub fn position(&self) -> Option<Position> {
         let revision = self.watch.resume_revision().filter(|revision| Some(*revision) != self.future_after)?;
         Some(Position { revision, store: self.watch.store() })
+    }
+
+    /// Returns how often the watch has connected. An incomplete listing starts over with each connection.
+    pub(crate) fn connection_count(&self) -> u64 {
+        self.watch.connection_count()
     }
 
     /// Takes the error that last broke the connection.

@@ -14,7 +14,13 @@ pub(crate) struct Contact {
     is_in_outage: bool,
 }
 
-/// Subscribers are woken only when `is_connected` changes.
+impl Contact {
+    pub(crate) fn is_current(self) -> bool {
+        self.is_connected && !self.is_rejecting && self.confirmed_at.is_some()
+    }
+}
+
+/// Subscribers are woken only when `is_connected` or `is_current` changes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Freshness(watch::Sender<Contact>);
 
@@ -48,9 +54,9 @@ impl Freshness {
 
     fn change(&self, change: impl FnOnce(&mut Contact)) {
         self.0.send_if_modified(|contact| {
-            let was_connected = contact.is_connected;
+            let before = (contact.is_connected, contact.is_current());
             change(contact);
-            was_connected != contact.is_connected
+            before != (contact.is_connected, contact.is_current())
         });
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod freshness;
 pub mod http;
 pub mod instance;
 pub mod lease;
+pub mod mirror;
 mod process;
 pub mod register;
 pub mod time;

@@ -44,6 +44,12 @@ impl Entry {
         self.is_secret && self.value.is_none() && self.value_base64.is_none() && self.size.is_none()
     }
 
+    /// Consul keeps an empty key for each folder. It is no setting.
+    #[must_use]
+    pub fn is_folder_marker(&self) -> bool {
+        self.value.as_deref() == Some("") && self.key_bytes().ends_with(b"/")
+    }
+
     /// Fails with a permission error if the entry is masked.
     pub fn require_unmasked(&self) -> Result<&Self, Error> {
         if self.is_masked() { Err(Error::from_masked_key(&self.key_bytes())) } else { Ok(self) }

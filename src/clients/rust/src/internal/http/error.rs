@@ -62,7 +62,7 @@ pub enum Kind {
     Other,
 }
 
-#[derive(Debug, Error)]
+#[derive(Debug, Clone, Error)]
 pub enum Error {
     #[error("{}", .0.summary())]
     Refused(Box<Problem>),

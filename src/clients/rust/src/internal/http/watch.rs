@@ -23,7 +23,7 @@ const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// A change, or an entry of the initial listing.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct WatchEvent {
     /// The raw line, without its newline.
     pub line: Bytes,
@@ -33,7 +33,6 @@ pub struct WatchEvent {
     pub value: Vec<u8>,
     /// Whether `value` is empty only because it is secret.
     pub is_masked: bool,
-    pub content_type: Option<String>,
     /// The reason for a delete.
     pub reason: Option<String>,
     /// The message that the writer has attached.
@@ -65,7 +64,6 @@ struct Line {
     value: Option<String>,
     value_base64: Option<String>,
     secret: bool,
-    content_type: Option<String>,
     reason: Option<String>,
     message: Option<String>,
     previous: Option<Entry>,
@@ -83,7 +81,6 @@ impl Line {
             revision: self.revision,
             key: from_text_or_base64(self.key.as_deref(), self.key_base64.as_deref()),
             value: from_text_or_base64(self.value.as_deref(), self.value_base64.as_deref()),
-            content_type: self.content_type,
             reason: self.reason,
             message: self.message,
             previous: self.previous,
