@@ -14,10 +14,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_client::Instance;
 use tenure_client::internal::instance::{InstanceName, SERVICES_PREFIX};
-use tenure_dial::internal::service_names::{FAILING_PREFIX, MAINTENANCE_PREFIX};
-
-/// The keys below these say why an instance is absent. They can change while `services/` does not.
-pub(in crate::commands) const REASON_PREFIXES: [&str; 2] = [MAINTENANCE_PREFIX, FAILING_PREFIX];
+use tenure_dial::internal::service_names::REASON_PREFIXES;
 
 #[derive(Debug, Deserialize)]
 struct AbsentList {
@@ -130,6 +127,13 @@ impl Absence {
         let instance = Instance::from_entry(&self.entry.key_bytes(), &self.entry.value_bytes());
         instance.ok().filter(|instance| instance.address.is_some())
     }
+}
+
+pub(in crate::commands) fn describe_vanished(service: &str) -> String {
+    format!(
+        "not current: the store was replaced and has no instance of {service}; keeping the last ones until one registers \
+         (to drop them, restart with --allow-empty)"
+    )
 }
 
 /// Returns the prefixes of the keys that say why the instances below `prefix` are absent.

@@ -1,8 +1,7 @@
 //! `discover`: shows the instances of a service as a list, as a stream of changes, or in a file rendered from a
 //! template.
 
-use super::absent::print_absent;
-use super::vanished::describe_vanished;
+use super::absent::{describe_vanished, print_absent};
 use crate::args::Discover;
 use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
 use crate::commands::rolling::wait::wait_for_rollout;

@@ -10,13 +10,6 @@ use tenure_client::internal::discover::is_other_store;
 use tenure_client::internal::follow::Position;
 use tenure_client::internal::instance::{InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
 
-pub(in crate::commands) fn describe_vanished(service: &str) -> String {
-    format!(
-        "the store was replaced and has no instance of {service}; keeping the last ones until one registers (to drop \
-         them, restart with --allow-empty)"
-    )
-}
-
 /// Asks for the store's identity, which only a watch reports. The user must be able to read `prefix`.
 pub(in crate::commands) async fn fetch_position(
     client: &Client,

@@ -6,7 +6,6 @@
 use super::records::{InstanceRecords, RecordBuilder};
 use crate::commands::services::absent::{Absence, Cause};
 use crate::commands::services::lost::{KEPT_FOR, LOSS_AGE_MAX, LostInstances};
-use crate::commands::services::vanished::describe_vanished;
 use crate::output::escape_bytes;
 use crate::session::print_note;
 use hickory_proto::op::ResponseCode;
@@ -14,9 +13,8 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tenure_client::Instance;
-use tenure_client::internal::discover::is_other_store;
-use tenure_client::internal::follow::Position;
 use tenure_client::internal::instance::{ROLLOUT_RECORD, SERVICES_PREFIX};
+use tenure_client::internal::mirror::Provenance;
 
 const WARNINGS_REMEMBERED_MAX: usize = 10_000;
 const WARNING_CHARS_MAX: usize = 400;
@@ -28,12 +26,10 @@ pub(super) struct Registry {
     prefixes: Option<BTreeMap<String, bool>>,
     services: BTreeMap<ServiceName, Service>,
     warnings: Mutex<BTreeSet<String>>,
-    /// Whether a member has sent a listing since the start.
-    pub(super) has_listing: bool,
     /// Increases whenever `list_published` may have changed.
     pub(super) version: u64,
-    /// Where the entries that are being added come from, if that is known.
-    pub(super) position: Option<Position>,
+    /// Where the instances come from. `None` until a member has sent a listing.
+    pub(super) provenance: Option<Provenance>,
 }
 
 #[derive(Debug, Default)]
@@ -42,10 +38,6 @@ struct Service {
     live: BTreeMap<Vec<u8>, Registered>,
     /// Instances that have lost contact. They are published while `live` is empty.
     lost: LostInstances<Registered>,
-    /// Where an instance was last seen.
-    position: Option<Position>,
-    /// Whether the instances in `live` are from a store that was replaced. They stay until one registers.
-    has_vanished: bool,
 }
 
 #[derive(Debug)]
@@ -83,9 +75,8 @@ impl Registry {
             prefixes: None,
             services: BTreeMap::new(),
             warnings: Mutex::default(),
-            has_listing: false,
             version: 0,
-            position: None,
+            provenance: None,
         }
     }
 
@@ -108,10 +99,12 @@ impl Registry {
         published.map(|(key, instance)| (String::from_utf8_lossy(key).into_owned(), instance.value.clone())).collect()
     }
 
-    /// Returns the identity of the store that each service comes from, by the service's name.
-    pub(super) fn list_stores(&self) -> BTreeMap<String, String> {
-        let find_store = |service: &Service| Some(service.position.as_ref()?.store.as_deref()?.to_owned());
-        self.services.iter().filter_map(|(name, service)| Some((name.exact.clone(), find_store(service)?))).collect()
+    /// Takes the provenance of the services under `prefixes`.
+    pub(super) fn set_provenance(&mut self, prefixes: &[String], mut provenance: Provenance) {
+        let others = self.provenance.take().unwrap_or_default().stores.into_iter();
+        let is_other = |name: &str| !is_under(format!("{SERVICES_PREFIX}{name}/").as_bytes(), prefixes);
+        provenance.stores.extend(others.filter(|(name, _)| is_other(name)));
+        self.provenance = Some(Provenance { empty: BTreeSet::new(), ..provenance });
     }
 
     /// Whether the store has answered since the start, or the cache has stood in for it.
@@ -159,26 +152,6 @@ impl Registry {
         });
     }
 
-    /// Marks the services under `prefixes` that come from another store than the one at `now`, so that `replace` keeps
-    /// those that it lacks. `now` is `None` if the namespace does not exist.
-    pub(super) fn mark_vanished(
-        &mut self,
-        prefixes: &[String],
-        entries: &BTreeMap<Vec<u8>, Vec<u8>>,
-        now: Option<&Position>,
-    ) {
-        let instances = entries.keys().filter(|key| !key.ends_with(ROLLOUT_RECORD.as_bytes()));
-        let listed: BTreeSet<_> = instances.map(|key| ServiceName::from_key(key)).collect();
-        for (name, service) in &mut self.services {
-            let is_missing = !listed.contains(name) && service.live.keys().any(|key| is_under(key, prefixes));
-            let is_replaced =
-                now.is_none_or(|now| service.position.as_ref().is_some_and(|old| is_other_store(old, now)));
-            if is_missing && !std::mem::replace(&mut service.has_vanished, is_replaced) && is_replaced {
-                print_note(&format!("dns: {}", describe_vanished(&name.exact)));
-            }
-        }
-    }
-
     /// Returns the services under `prefixes` that have an instance, live or lost, which a listing lacks.
     pub(super) fn list_incomplete(&self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
         let incomplete =
@@ -186,8 +159,8 @@ impl Registry {
         incomplete.map(|(name, _)| name.exact.clone()).collect()
     }
 
-    /// Replaces everything under `prefixes`, except the services that have vanished. `absences` say why the missing
-    /// instances have left. One whose reason is unknown, as after a restore, counts as lost.
+    /// Replaces everything under `prefixes`. `absences` say why the missing instances have left. One whose reason is
+    /// unknown, as after a restore, counts as lost.
     pub(super) fn replace(
         &mut self,
         prefixes: &[String],
@@ -195,11 +168,10 @@ impl Registry {
         absences: &[Absence],
         now: Duration,
     ) {
-        self.has_listing = true;
         entries.iter().for_each(|(key, value)| self.put(key, value));
         let absences: BTreeMap<_, _> = absences.iter().map(|absence| (absence.entry.key_bytes(), absence)).collect();
         let (mut departures, mut dropped) = (Vec::new(), Vec::new());
-        for service in self.services.values().filter(|service| !service.has_vanished) {
+        for service in self.services.values() {
             for key in service.list_missing(prefixes, entries) {
                 match (service.live.contains_key(key), absences.get(key)) {
                     (true, Some(absence)) if absence.cause != Cause::Excluded && absence.ago < LOSS_AGE_MAX => {
@@ -224,16 +196,16 @@ impl Registry {
         }
     }
 
-    /// Stops answering with an instance that is only kept, because it has lost contact or its store was replaced.
+    /// Stops answering with an instance that is only kept because it has lost contact.
     pub(super) fn stop_keeping(&mut self, key: &[u8]) {
         let service = self.services.get(&ServiceName::from_key(key));
-        if service.is_some_and(|service| service.has_vanished || !service.live.contains_key(key)) {
+        if service.is_some_and(|service| !service.live.contains_key(key)) {
             self.forget(key);
         }
     }
 
     /// Unlike `remove`, this leaves the service's other instances as they are.
-    fn forget(&mut self, key: &[u8]) {
+    pub(super) fn forget(&mut self, key: &[u8]) {
         self.version += 1;
         let name = ServiceName::from_key(key);
         let Some(service) = self.services.get_mut(&name) else { return };
@@ -261,14 +233,9 @@ impl Registry {
         };
         let Some(records) = records else { return self.remove(key) };
         let service = self.services.entry(ServiceName::from_key(key)).or_default();
-        if std::mem::take(&mut service.has_vanished) {
-            print_note(&format!("dns: {} has registered; dropping the instances that had vanished", escape_bytes(key)));
-            *service = Service::default();
-        }
         if service.live.is_empty() && !service.lost.is_empty() {
             print_note(&format!("dns: {} has registered; dropping the instances that lost contact", escape_bytes(key)));
         }
-        service.position.clone_from(&self.position);
         service.lost.remove(key);
         service.live.insert(key.to_vec(), Registered { value: String::from_utf8_lossy(value).into_owned(), records });
         self.version += 1;

@@ -5,10 +5,10 @@
 
 use super::cache::Cache;
 use super::registry::Registry;
-use crate::client::{Client, Error, Method, Request};
+use crate::client::{Client, Entry, Error, Method, Request, WatchEvent};
 use crate::commands::access::auth::WHOAMI;
-use crate::commands::keys::follow::RETRY_DELAY;
-use crate::commands::services::absent::{Absence, REASON_PREFIXES, fetch_absences, list_reason_prefixes};
+use crate::commands::keys::cache_file::Saved;
+use crate::commands::services::absent::{describe_vanished, fetch_absences, list_reason_prefixes};
 use crate::commands::services::lost::LOSS_AGE_MAX;
 use crate::session::print_note;
 use futures_util::future::try_join_all;
@@ -18,12 +18,14 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
-use tenure_client::internal::follow::{Follower, Position, Step};
-use tenure_client::internal::http::WatchEvent;
-use tenure_dial::internal::service_names::{LOST_CONTACT_TAG, SERVICES_PREFIX};
+use tenure_client::internal::mirror::{
+    Mirror, Options, RESET_REASON, RETRY_DELAY, State, Target, Update, WATCH_TARGETS_MAX,
+};
+use tenure_dial::internal::service_names::{
+    LOST_CONTACT_TAG, REASON_PREFIXES, SERVICES_PREFIX, reason_key_to_instance_key,
+};
 use tenure_env::{Clock as _, SystemClock};
 use tenure_messages::access::Caller;
-use tenure_model::limits::WATCH_TARGETS_MAX;
 use tokio::time::sleep;
 
 /// How often a user who may read only some services looks for new rights. A lost right ends the watch at once.
@@ -45,24 +47,13 @@ fn list_service_prefixes(caller: &Caller) -> Vec<String> {
     prefixes
 }
 
-/// What the store has below some prefixes.
-#[derive(Default)]
-struct Listing {
-    entries: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The keys of the instances that are in maintenance, were deleted after they had lost contact, or fail their check.
-    keys_with_reason: Vec<Vec<u8>>,
-    absences: Vec<Absence>,
-    /// `None` if the namespace does not exist.
-    position: Option<Position>,
-}
-
 struct Source<'a> {
     client: &'a Client,
     registry: &'a RwLock<Registry>,
     clock: SystemClock,
     is_in_outage: Cell<bool>,
-    /// `None` once it is loaded.
-    cache: Cell<Option<&'a Cache<'a>>>,
+    cache: Option<&'a Cache<'a>>,
+    has_tried_cache: Cell<bool>,
     allows_empty: bool,
 }
 
@@ -78,16 +69,19 @@ pub(super) async fn follow_services(
         registry,
         clock: SystemClock::new(),
         is_in_outage: Cell::new(false),
-        cache: Cell::new(cache),
+        cache,
+        has_tried_cache: Cell::new(false),
         allows_empty,
     };
     loop {
         match source.follow_until_rights_change().await {
             Err(error) if error.is_transient() || error.has_code("forbidden") => source.report_contact(Err(error)),
-            // A store that is set up anew lacks the namespace for a while. That counts as an empty list.
+            // A store that is set up anew lacks the namespace for a while.
             Err(error) if error.has_code("namespace-not-found") && registry.read().has_started() => {
                 let all = [SERVICES_PREFIX.to_owned()];
-                source.apply_listing(&all, Listing::default());
+                if allows_empty {
+                    registry.write().replace(&all, &BTreeMap::new(), &[], source.now());
+                }
                 registry.write().confirm(&all, source.now());
                 source.report_contact(Err(error));
             }
@@ -106,12 +100,6 @@ pub(super) async fn follow_services(
 fn is_loss_of_contact(deletion: &WatchEvent) -> bool {
     deletion.reason.as_deref() == Some("expired")
         || deletion.message.as_ref().is_some_and(|text| text.starts_with(LOST_CONTACT_TAG))
-}
-
-/// Returns the key of the instance whose absence this key explains.
-fn reason_key_to_instance_key(key: &[u8]) -> Option<Vec<u8>> {
-    let name = REASON_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix.as_bytes()))?;
-    Some([SERVICES_PREFIX.as_bytes(), name].concat())
 }
 
 impl Source<'_> {
@@ -153,47 +141,48 @@ impl Source<'_> {
         }
     }
 
-    async fn follow(&self, prefixes: &[String]) -> Result<Infallible, Error> {
-        let request = Request::new(Method::Get, "/v1/watch").flag("initial", true);
+    /// Returns a mirror that knows what has been published so far, or else what the cache has.
+    fn build_mirror(&self, prefixes: &[String]) -> Mirror {
         let watched = prefixes.iter().cloned().chain(prefixes.iter().flat_map(|prefix| list_reason_prefixes(prefix)));
-        let request = watched.fold(request, |request, prefix| request.append_param("prefix", &prefix));
-        let mut follower = Follower::from_request(self.client.clone(), request, prefixes[0].as_bytes(), None);
+        let options = Options { keeps_services: !self.allows_empty, ..Options::default() };
+        let mirror = Mirror::new(self.client.clone(), watched.map(Target::from_prefix), options);
+        let to_entry = |(key, value)| Entry { key: Some(key), value: Some(value), ..Entry::default() };
+        let registry = self.registry.read();
+        match (&registry.provenance, self.cache.map(|cache| &cache.saved)) {
+            (Some(provenance), _) => mirror.with_copy(provenance, registry.list_published().into_iter().map(to_entry)),
+            (None, Some(Ok(saved))) => {
+                mirror.with_copy(&saved.provenance, saved.contents.instances.clone().into_iter().map(to_entry))
+            }
+            (None, _) => mirror,
+        }
+    }
+
+    async fn follow(&self, prefixes: &[String]) -> Result<Infallible, Error> {
+        let mut mirror = self.build_mirror(prefixes);
         loop {
-            match follower.next().await? {
-                Step::Listing(revision, entries) => {
-                    let position =
-                        Position { revision, store: follower.position().and_then(|position| position.store) };
-                    self.apply_listing(prefixes, self.complete_listing(prefixes, entries, position).await?);
-                }
-                Step::Changes(_, events) => self.apply_changes(&events, follower.position()),
-                Step::Probed(contact) => {
+            match mirror.next().await? {
+                Update::Listed(_) => self.apply_listing(prefixes, mirror.state()).await?,
+                Update::Changed(events) => self.apply_changes(&events),
+                Update::Probed(contact) => {
                     if contact.is_ok() {
                         self.registry.write().confirm(prefixes, self.now());
                     }
                     self.report_contact(contact);
+                    continue;
                 }
             }
+            self.registry.write().set_provenance(prefixes, mirror.state().to_provenance());
         }
     }
 
-    /// Asks why the instances that a listing lacks have left.
-    async fn complete_listing(
-        &self,
-        prefixes: &[String],
-        events: Vec<WatchEvent>,
-        position: Position,
-    ) -> Result<Listing, Error> {
-        let mut listing = Listing::default();
-        for event in events {
-            match reason_key_to_instance_key(&event.key) {
-                Some(key) => listing.keys_with_reason.push(key),
-                None => drop(listing.entries.insert(event.key, event.value)),
-            }
-        }
-        let incomplete = self.registry.read().list_incomplete(prefixes, &listing.entries);
+    /// Asks why the instances that the listing lacks have left.
+    async fn apply_listing(&self, prefixes: &[String], state: &State) -> Result<(), Error> {
+        let instances = state.list_all().filter(|(key, _)| key.starts_with(SERVICES_PREFIX.as_bytes()));
+        let entries = instances.map(|(key, entry)| (key.to_vec(), entry.value_bytes())).collect();
+        let (incomplete, mut absences) = (self.registry.read().list_incomplete(prefixes, &entries), Vec::new());
         for service in incomplete {
-            match fetch_absences(self.client, Some(&service), Some(position.revision)).await {
-                Ok(absences) => listing.absences.extend(absences),
+            match fetch_absences(self.client, Some(&service), Some(state.revision())).await {
+                Ok(found) => absences.extend(found),
                 Err(error) if error.is_transient() => return Err(error),
                 // The revision may have been compacted meanwhile, and the reasons with it.
                 Err(error) => {
@@ -201,32 +190,24 @@ impl Source<'_> {
                 }
             }
         }
-        Ok(Listing { position: Some(position), ..listing })
-    }
-
-    fn apply_listing(&self, prefixes: &[String], Listing { entries, keys_with_reason, absences, position }: Listing) {
+        state.list_vanished().for_each(|service| print_note(&format!("dns: {}", describe_vanished(service))));
         let mut registry = self.registry.write();
-        if !self.allows_empty {
-            if let Some(store) = position.as_ref().and_then(|position| position.store.as_deref())
-                && let Some(cache) = self.cache.take().filter(|_| !registry.has_listing)
-            {
-                cache.load_other_stores_into(&mut registry, store);
-            }
-            registry.mark_vanished(prefixes, &entries, position.as_ref());
-        }
-        registry.position = position;
         registry.replace(prefixes, &entries, &absences, self.now());
-        keys_with_reason.iter().for_each(|key| registry.stop_keeping(key));
+        state
+            .list_all()
+            .filter_map(|(key, _)| reason_key_to_instance_key(key))
+            .for_each(|key| registry.stop_keeping(&key));
+        Ok(())
     }
 
-    fn apply_changes(&self, events: &[WatchEvent], position: Option<Position>) {
+    fn apply_changes(&self, events: &[WatchEvent]) {
         let (mut registry, now) = (self.registry.write(), self.now());
-        registry.position = position;
         for event in events {
             match reason_key_to_instance_key(&event.key) {
                 Some(key) if event.is_put => registry.stop_keeping(&key),
                 Some(_) => {}
                 None if event.is_put => registry.put(&event.key, &event.value),
+                None if event.reason.as_deref() == Some(RESET_REASON) => registry.forget(&event.key),
                 None if is_loss_of_contact(event) => registry.record_loss(&event.key, now),
                 None => registry.remove(&event.key),
             }
@@ -235,8 +216,20 @@ impl Source<'_> {
 
     fn fall_back_to_cache(&self) {
         let mut registry = self.registry.write();
-        if let Some(cache) = self.cache.take().filter(|_| !registry.has_listing) {
-            cache.load_into(&mut registry);
+        let Some(cache) = self.cache.filter(|_| registry.provenance.is_none() && !self.has_tried_cache.replace(true))
+        else {
+            return;
+        };
+        let path = cache.path.display();
+        match &cache.saved {
+            Ok(Saved { contents, .. }) => {
+                contents
+                    .instances
+                    .iter()
+                    .for_each(|(key, value)| registry.put_if_readable(key.as_bytes(), value.as_bytes()));
+                print_note(&format!("dns: answering with the instances in {path} until a member responds"));
+            }
+            Err(why) => print_note(&format!("dns: cannot use {path}: {why}")),
         }
     }
 

@@ -160,16 +160,13 @@ fn instance_that_is_taken_out_is_not_kept() {
         zone.registry.write().stop_keeping(format!("services/web/{number}").as_bytes());
         ask(zone, "web.service.tenure A")
     };
-    let (lost, vanished) = (build_zone(2), build_zone(2));
+    let lost = build_zone(2);
     assert_eq!(stop_keeping(&lost, 0), "10.0.0.0, 10.0.0.1", "the record of a failed check may outlast the failure");
     lost.registry.write().record_loss(b"services/web/0", SECOND);
     lost.registry.write().record_loss(b"services/web/1", SECOND);
-    vanished.registry.write().mark_vanished(&["services/".to_owned()], &BTreeMap::new(), None);
-    for zone in [lost, vanished] {
-        assert_eq!(stop_keeping(&zone, 1), "10.0.0.0");
-        assert_eq!(zone.registry.read().list_published().len(), 1);
-        assert_eq!(stop_keeping(&zone, 0), "NXDomain");
-    }
+    assert_eq!(stop_keeping(&lost, 1), "10.0.0.0");
+    assert_eq!(lost.registry.read().list_published().len(), 1);
+    assert_eq!(stop_keeping(&lost, 0), "NXDomain");
 }
 
 #[test]
@@ -193,17 +190,6 @@ fn new_listing_keeps_only_instances_that_may_have_lost_contact() {
     let zone = build_zone(2);
     assert_eq!(list_again(&zone, &[("0", lost, 9), ("1", lost, 8)]), "10.0.0.0, 10.0.0.1");
     assert_eq!(list_again(&zone, &[("1", "deregistered", 1)]), "10.0.0.0");
-}
-
-#[test]
-fn vanished_service_stays_until_an_instance_registers() {
-    let (zone, all, nothing) = (build_zone(2), ["services/".to_owned()], BTreeMap::new());
-    zone.registry.write().mark_vanished(&all, &nothing, None);
-    zone.registry.write().replace(&all, &nothing, &[], SECOND);
-    confirm(&zone, 100 * KEPT_FOR);
-    assert_eq!(ask(&zone, "web.service.tenure A"), "10.0.0.0, 10.0.0.1");
-    put(&zone, "web/7", "10.0.0.7:80");
-    assert_eq!(ask(&zone, "web.service.tenure A"), "10.0.0.7");
 }
 
 #[test]

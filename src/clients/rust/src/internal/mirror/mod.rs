@@ -278,7 +278,9 @@ impl Mirror {
         let has_values = self.state.contents == Contents::Values && watched.len() == self.state.targets().len();
         let request = watched.iter().fold(Request::new(Method::Get, "/v1/watch"), requests::add_target);
         let request = request.with_optional_param("values", (!has_values).then_some(false));
-        let (client, first) = (self.client.clone(), watched.first().map_or(&[][..], Target::name));
+        // The follower reads this key to learn the cluster's revision.
+        let first = watched.iter().map(Target::name).min_by_key(|name| name.starts_with(b"_")).unwrap_or_default();
+        let client = self.client.clone();
         match (self.state.position().filter(|_| self.is_listed), &self.freshness) {
             (Some(position), _) => Follower::from_position(client, request, first, position.clone()),
             (None, Some(freshness)) => {

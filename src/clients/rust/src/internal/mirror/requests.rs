@@ -83,7 +83,7 @@ pub(super) async fn fetch_last_change(client: &Client, target: &Target, revision
 }
 
 /// Returns the targets, with common prefixes in place of those that do not fit into one watch. The reasons for absent
-/// instances are hidden from a watch on a shorter prefix, so they keep targets of their own. They come last.
+/// instances are hidden from a watch on a shorter prefix, so they keep targets of their own.
 pub(super) fn choose_watched<'a>(targets: impl ExactSizeIterator<Item = &'a Target>) -> Vec<Target> {
     let reasons_max = if targets.len() > WATCH_TARGETS_MAX { REASON_TARGETS_MAX } else { WATCH_TARGETS_MAX };
     let mut others: Vec<_> = targets.cloned().collect();
