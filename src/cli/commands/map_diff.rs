@@ -11,9 +11,8 @@ pub(super) enum ChangeKind {
     Removed,
 }
 
-pub(super) struct Difference<'a, K, V> {
+pub(super) struct Difference<'a, V> {
     pub(super) kind: ChangeKind,
-    pub(super) key: &'a K,
     /// The new value, or the last one if the entry was removed.
     pub(super) value: &'a V,
 }
@@ -22,12 +21,12 @@ pub(super) struct Difference<'a, K, V> {
 pub(super) fn diff_maps<'a, K: Ord, V: PartialEq>(
     before: &'a BTreeMap<K, V>,
     after: &'a BTreeMap<K, V>,
-) -> Vec<Difference<'a, K, V>> {
+) -> Vec<Difference<'a, V>> {
     let removed = before.iter().filter(|(key, _)| !after.contains_key(*key));
-    let removed = removed.map(|(key, value)| Difference { kind: ChangeKind::Removed, key, value });
+    let removed = removed.map(|(_, value)| Difference { kind: ChangeKind::Removed, value });
     let written = after.iter().filter_map(|(key, value)| match before.get(key) {
-        None => Some(Difference { kind: ChangeKind::Added, key, value }),
-        Some(former) => (former != value).then_some(Difference { kind: ChangeKind::Changed, key, value }),
+        None => Some(Difference { kind: ChangeKind::Added, value }),
+        Some(former) => (former != value).then_some(Difference { kind: ChangeKind::Changed, value }),
     });
     removed.chain(written).collect()
 }

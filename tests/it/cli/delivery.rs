@@ -179,7 +179,7 @@ fn no_keys_at_all_write_no_file_unless_that_is_allowed() {
     let (_node, shell) = start_shop();
     write_file(&shell, "t.j2", "{{ services.web | length }}");
     let template = "discover web --template t.j2";
-    for command in ["render --prefix shpo/", "render --prefix shpo/ --rolling r", template, "render t.j2 --once"] {
+    for command in ["render --prefix shpo/", "render --prefix shpo/ --rolling r", "render t.j2 --once"] {
         assert!(run(&shell, &format!("{command} --to out"), 3).contains("add --allow-empty"), "{command}");
         assert!(!shell.file_path("out").exists());
     }
@@ -193,4 +193,32 @@ fn no_keys_at_all_write_no_file_unless_that_is_allowed() {
     run(&shell, "put other 1 && $TENURE compact 5", 0);
     run(&shell, template, 3);
     run(&shell, &format!("{template} --to out --once"), 0);
+}
+
+#[test]
+fn file_waits_for_the_first_instance_of_its_service() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", "{% for i in services.web %}{{ i.port }}{% endfor %}");
+    let script = r#"
+        $TENURE discover web --template t.j2 --to out 2>log &
+        trap "kill $!" EXIT
+        wait_for 'no keys for services/web/' log
+        [ ! -e out ] || exit 1
+        $TENURE put services/web/1 h:81; wait_for 81 out"#;
+    shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
+}
+
+#[test]
+fn template_follows_more_keys_than_one_watch_takes_and_the_keys_that_they_name() {
+    let (_node, shell) = start_shop();
+    let many = r#"{% for n in range(100) %}{{ key("shop/n" ~ n, "") }}{% endfor %}"#;
+    write_file(&shell, "t.j2", &format!(r#"{many}/{{{{ key(key("shop/n0", "shop/db/host")) }}}}"#));
+    let script = r#"
+        $TENURE render t.j2 --to out --debounce 1ms 2>log &
+        trap "kill $!" EXIT
+        wait_for '^/db1' out
+        $TENURE put shop/n99 last; wait_for '^last/db1' out
+        $TENURE put shop/other one; $TENURE put shop/n0 shop/other; wait_for 'last/one' out
+        $TENURE put shop/other two; wait_for 'last/two' out"#;
+    shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
 }

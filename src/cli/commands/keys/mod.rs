@@ -4,7 +4,6 @@ pub(in crate::commands) mod cache_file;
 pub(crate) mod copy;
 pub(crate) mod edit;
 pub(super) mod follow;
-mod known_keys;
 pub(super) mod pages;
 pub(crate) mod read;
 pub(crate) mod run;

@@ -6,8 +6,8 @@
 
 use super::planner::{Access, Plan, Planner};
 use super::record::{Halt, View};
-use super::registry::{fetch_view, is_outage};
-use super::status::State;
+use super::registry::{build_mirror, fetch_view, is_outage, read_view};
+use super::status::{State, Status};
 use super::turn::Turn;
 use super::{Fleet, Program, Setback, Source, Version, describe_revision};
 use crate::client::Error;
@@ -15,23 +15,42 @@ use crate::exit::DONE;
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::time::Duration;
+use tenure_client::internal::mirror::Mirror;
 use tenure_env::host_time;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 const SETTLED_PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the fleet is read by an instance that waits for others to serve, or for the store.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long a program that does not work, or a command that ends, waits for the store.
 pub(super) const STORE_PATIENCE: Duration = Duration::from_secs(2);
+
+/// What a plan asks for. The store is consulted whenever this changes.
+#[derive(PartialEq)]
+struct Intent {
+    status: Status,
+    has_turn: bool,
+    wants_turn: Option<bool>,
+    held_by: Option<Halt>,
+    changes_record: bool,
+    is_idle: bool,
+}
+
+/// The fleet's keys, as an instance follows them between two consultations of the store.
+struct Outlook {
+    mirror: Mirror,
+    /// The revision of the record that this instance has replaced. The mirror is behind while it has that record.
+    replaced_record: Option<i64>,
+    /// When to consult the store again if the mirror cannot follow it.
+    retry_at: Duration,
+}
 
 pub(super) struct Instance<'a, V> {
     fleet: &'a Fleet<'a>,
     planner: RefCell<Planner<V>>,
-    /// The fleet as it was last read, and when to read it again even if nothing happens here.
+    /// The fleet as it was last seen, with the record that this instance has stored since.
     view: RefCell<View>,
-    next_fetch: Cell<Duration>,
     replan: Notify,
     wants_turn: watch::Sender<bool>,
     has_turn: watch::Sender<bool>,
@@ -51,7 +70,6 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             fleet,
             planner: planner.into(),
             view: view.into(),
-            next_fetch: Cell::default(),
             replan: Notify::new(),
             wants_turn: watch::Sender::default(),
             has_turn: watch::Sender::default(),
@@ -219,32 +237,62 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
 
     /// Keeps the status and the record current, until the program is to get a version.
     async fn wait_for_start(&self) -> Version<V> {
-        let (mut answered, mut last_stored) = (self.fleet.registry.answered.subscribe(), None);
+        let Fleet { client, registry, .. } = self.fleet;
+        let mirror = build_mirror(client, &registry.name().service);
+        let mut outlook = Outlook { mirror, replaced_record: None, retry_at: Duration::ZERO };
+        let (mut answered, mut last_stored) = (registry.answered.subscribe(), None);
         loop {
-            let Plan { status, start, .. } = self.plan();
-            let has_turn = self.may_use_turn();
-            if start.is_some() || last_stored != Some((status, has_turn)) || host_time() >= self.next_fetch.get() {
-                if let Some(version) = self.plan_with_store().await {
+            let (start, intent) = self.plan_intent();
+            if start.is_some() || last_stored.as_ref() != Some(&intent) {
+                if let Some(version) = self.plan_with_store(&mut outlook).await {
                     return version;
                 }
-                last_stored = Some((self.plan().status, has_turn));
+                // A turn that has come meanwhile has not been dealt with.
+                last_stored = Some(Intent { has_turn: intent.has_turn, ..self.plan_intent().1 });
             }
             answered.mark_unchanged();
+            let is_idle = last_stored.as_ref().is_some_and(|stored| stored.is_idle) && outlook.mirror.is_current();
             tokio::select! {
                 () = self.replan.notified() => {}
                 // The store may have been replaced, or have lost this instance's registration.
                 _ = answered.changed() => last_stored = None,
-                () = sleep(self.next_fetch.get().saturating_sub(host_time())) => {}
+                is_followed = self.wait_for_fleet(&mut outlook), if !is_idle => {
+                    last_stored.take_if(|_| !is_followed);
+                }
             }
         }
     }
 
-    async fn plan_with_store(&self) -> Option<Version<V>> {
+    fn plan_intent(&self) -> (Option<Version<V>>, Intent) {
+        let Plan { start, status, wants_turn, held_by, record, is_idle, .. } = self.plan();
+        let changes_record = record != self.view.borrow().record;
+        (start, Intent { status, has_turn: self.may_use_turn(), wants_turn, held_by, changes_record, is_idle })
+    }
+
+    /// Takes the fleet's next change. Returns false if the store must be consulted instead.
+    async fn wait_for_fleet(&self, Outlook { mirror, replaced_record, retry_at }: &mut Outlook) -> bool {
+        if mirror.is_current() {
+            mirror.wait_for_change(Duration::ZERO).await;
+        }
+        if !mirror.is_current() {
+            sleep(retry_at.saturating_sub(host_time())).await;
+            return false;
+        }
+        let Ok((view, revision)) = read_view(mirror).await else { return false };
+        if Some(revision) != *replaced_record {
+            self.planner.borrow_mut().on_fetched(&view);
+            self.planner.borrow_mut().on_saved(&view, 0);
+            self.view.replace(view);
+        }
+        self.view.borrow().is_registered(self.fleet.registry.process)
+    }
+
+    async fn plan_with_store(&self, outlook: &mut Outlook) -> Option<Version<V>> {
         let patience = if self.planner.borrow().is_serving() { self.fleet.args.ttl } else { STORE_PATIENCE };
-        let Ok(Ok(Plan { start, wants_turn, held_by, is_idle, .. })) = timeout(patience, self.store_plan()).await
-        else {
+        let Ok(Ok(Plan { start, wants_turn, held_by, .. })) = timeout(patience, self.store_plan(outlook)).await else {
             // The reader of the keys reports an outage.
-            self.next_fetch.set(host_time() + POLL_INTERVAL);
+            outlook.mirror.list_again();
+            outlook.retry_at = host_time() + RETRY_DELAY;
             return self.planner.borrow().plan(&self.view.borrow(), Access::StoreIsDown, host_time()).start;
         };
         if let Some(wanted) = wants_turn {
@@ -261,26 +309,27 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             let revision = describe_revision(candidate.change.revision);
             self.fleet.note(&format!("not taking {revision}, because it failed on {instance}: {why}"));
         }
-        let pause = if waits_for_others { POLL_INTERVAL } else { self.fleet.args.ttl };
-        self.next_fetch.set(if is_idle { Duration::MAX } else { host_time().saturating_add(pause) });
+        outlook.retry_at = host_time().saturating_add(if waits_for_others { RETRY_DELAY } else { self.fleet.args.ttl });
         start
     }
 
     /// Returns a plan whose status and record are stored, as far as this instance may store them.
-    async fn store_plan(&self) -> Result<Plan<V>, Error> {
-        let Fleet { client, registry, .. } = self.fleet;
+    async fn store_plan(&self, Outlook { mirror, replaced_record, .. }: &mut Outlook) -> Result<Plan<V>, Error> {
+        let registry = &self.fleet.registry;
         loop {
             // An attempt without its registration would count as vanished.
             let status = self.plan().status;
             registry.publish(status.clone());
             registry.wait_until_published().await;
             self.planner.borrow_mut().name = registry.name().instance;
-            let fetched = self.ignore_refusal(fetch_view(client, &registry.name().service).await)?;
+            // A decision must see all that was written before it, which a watch does not promise.
+            mirror.list_again();
+            let fetched = self.ignore_refusal(read_view(mirror).await)?;
             let has_rights = fetched.is_some() && !registry.is_refused.get();
             let (view, revision) = fetched.unwrap_or_default();
             if has_rights && !view.is_registered(registry.process) {
                 registry.publish_again();
-                sleep(POLL_INTERVAL).await;
+                sleep(RETRY_DELAY).await;
                 continue;
             }
             let stored = view.record.clone();
@@ -295,6 +344,11 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             };
             if is_stored == Some(false) {
                 continue;
+            }
+            *replaced_record = (plan.record != stored).then_some(revision);
+            // An instance whose writes are refused has nothing to follow, and retries now and then.
+            if is_stored.is_none() {
+                mirror.list_again();
             }
             // Without a registration, its own turn would look as if it had vanished.
             if has_rights {

@@ -32,7 +32,7 @@ use registry::{Registry, fetch_view};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 use tokio::time::timeout;
-pub(super) use version::{Change, KeyRevisions, Origin, Version};
+pub(super) use version::{Change, Origin, Version};
 
 const SERVICE_PREFIX: &str = "rolling.";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

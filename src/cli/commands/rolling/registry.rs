@@ -3,7 +3,7 @@
 
 use super::record::{Record, View};
 use super::status::{ProcessId, Registration, Status};
-use crate::client::{Client, Entry, Error, Lines, Method, Request};
+use crate::client::{Client, Error, Method, Request};
 use crate::session::print_note;
 use crate::warden::Revoker;
 use serde_json::json;
@@ -13,6 +13,7 @@ use std::time::Duration;
 use tenure_client::internal::host_name;
 use tenure_client::internal::instance::{InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
 use tenure_client::internal::lease::{HoldPlan, grant_request, revoke_best_effort};
+use tenure_client::internal::mirror::{Mirror, Options, Target};
 use tenure_env::{Entropy, SystemEntropy};
 use tenure_messages::coordination::Lease;
 use tokio::sync::{Notify, watch};
@@ -27,17 +28,19 @@ pub(super) fn is_outage(error: &Error) -> bool {
     error.problem().is_none_or(|problem| error.is_transient() && problem.status != STORAGE_FULL)
 }
 
-/// Returns the fleet, and the revision at which its record was written. A key that cannot be parsed is ignored.
-pub(super) async fn fetch_view(client: &Client, service: &str) -> Result<(View, i64), Error> {
-    let prefix = format!("{SERVICES_PREFIX}{service}/");
-    let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix).header("Accept", "application/x-ndjson");
-    let (mut lines, mut view, mut revision) =
-        (Lines::new(client.open_stream(&request.streaming()).await?), View::default(), 0);
-    while let Some(line) = lines.next().await? {
-        let entry: Entry =
-            serde_json::from_slice(&line).map_err(|error| Error::from_local_error("a listing", &error))?;
-        entry.require_unmasked()?;
-        let name = String::from_utf8_lossy(entry.key_bytes().get(prefix.len()..).unwrap_or_default()).into_owned();
+pub(super) fn build_mirror(client: &Client, service: &str) -> Mirror {
+    // The fleet is listed again before each decision, so it does not matter which store it comes from.
+    let options = Options { is_read_once: true, ..Options::default() };
+    Mirror::new(client.clone(), [Target::from_prefix(format!("{SERVICES_PREFIX}{service}/"))], options)
+}
+
+/// Returns the fleet as the mirror has it, and the revision at which its record was written. A key that cannot be
+/// parsed is ignored.
+pub(super) async fn read_view(mirror: &mut Mirror) -> Result<(View, i64), Error> {
+    mirror.read_all().await?;
+    let (mut view, mut revision) = (View::default(), 0);
+    for (key, entry) in mirror.state().list_all() {
+        let name = String::from_utf8_lossy(key).splitn(3, '/').nth(2).unwrap_or_default().to_owned();
         if name == ROLLOUT_RECORD {
             (view.record, revision) =
                 (serde_json::from_slice(&entry.value_bytes()).unwrap_or_default(), entry.mod_revision);
@@ -46,6 +49,11 @@ pub(super) async fn fetch_view(client: &Client, service: &str) -> Result<(View, 
         }
     }
     Ok((view, revision))
+}
+
+/// Like `read_view`, at the cluster's newest revision.
+pub(super) async fn fetch_view(client: &Client, service: &str) -> Result<(View, i64), Error> {
+    read_view(&mut build_mirror(client, service)).await
 }
 
 pub(super) struct Registry {

@@ -15,13 +15,13 @@ pub(in crate::commands) struct Change {
 }
 
 /// The `mod_revision` of each key.
-pub(in crate::commands) type KeyRevisions = BTreeMap<Vec<u8>, i64>;
+type KeyRevisions = BTreeMap<Vec<u8>, i64>;
 
 /// The last read that has found a version.
 #[derive(Debug, Clone)]
 pub(in crate::commands) struct Origin {
-    pub(in crate::commands) store_revision: i64,
-    pub(in crate::commands) keys: Rc<KeyRevisions>,
+    pub(super) store_revision: i64,
+    pub(super) keys: Rc<KeyRevisions>,
 }
 
 impl Origin {

@@ -1,28 +1,28 @@
 //! `discover --rollout`: waits until a change has reached every instance, or has failed. It only reads.
 
 use super::record::{Halt, View};
-use super::registry::fetch_view;
+use super::registry::{build_mirror, read_view};
 use super::status::{Peer, State};
 use super::verdict::{Question, Verdict, judge};
 use crate::client::{Client, Error, Method, Request, quote};
-use crate::commands::keys::follow::{Followed, find_last_change};
-use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
 use crate::exit::{CliError, OUTCOME_UNKNOWN, UNHEALTHY};
 use crate::output::escape_bytes;
-use crate::session::{Session, print_note};
+use crate::session::print_note;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_client::internal::mirror::{Contents, Mirror, Options, RETRY_DELAY, Target};
 use tenure_env::host_time;
+use tokio::time::timeout;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const DEBOUNCE: Duration = Duration::from_millis(50);
 /// An instance is also blocked for a moment after an outage, and its registration does not say why.
 const OUTAGE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// `change` is a revision, or a prefix whose last change is meant.
 pub(in crate::commands) async fn wait_for_rollout(
-    session: &mut Session,
+    client: &Client,
     services: &[String],
     change: &str,
     limit: Duration,
@@ -34,16 +34,16 @@ pub(in crate::commands) async fn wait_for_rollout(
     let mut progress = Progress { text: "no member has responded".to_owned() };
     let wait = async {
         let question = loop {
-            match build_question(session, change).await {
-                Err(CliError::Client(error)) if error.is_transient() || session.client.should_retry(&error) => {
-                    tokio::time::sleep(POLL_INTERVAL).await
+            match build_question(client, change).await {
+                Err(CliError::Client(error)) if error.is_transient() || client.should_retry(&error) => {
+                    tokio::time::sleep(RETRY_DELAY).await
                 }
                 found => break found?,
             }
         };
-        follow(&session.client, service, question, &mut progress).await
+        follow(client, service, question, &mut progress).await
     };
-    let outcome = tokio::time::timeout(limit, wait).await;
+    let outcome = timeout(limit, wait).await;
     outcome.unwrap_or_else(|_| {
         let hint = format!("see `tenure discover {service}`, and the logs of the instances that are behind");
         let message = format!("the rollout has not ended in time: {}", progress.text);
@@ -65,14 +65,14 @@ impl Progress {
     }
 }
 
-async fn build_question<'a>(session: &mut Session, change: &'a str) -> Result<Question<'a>, CliError> {
+async fn build_question<'a>(client: &Client, change: &'a str) -> Result<Question<'a>, CliError> {
     match change.parse() {
         Ok(revision @ 1..) => Ok(Question { revision, prefix: None, compacted_revision: 0 }),
         Ok(_) => Err(CliError::Usage("--rollout: revisions begin at 1".to_owned())),
         Err(_) => Ok(Question {
-            revision: find_last_revision(session, change).await?,
+            revision: find_last_revision(client, change).await?,
             prefix: Some(change),
-            compacted_revision: fetch_compacted_revision(&session.client, change).await?,
+            compacted_revision: fetch_compacted_revision(client, change).await?,
         }),
     }
 }
@@ -84,12 +84,11 @@ async fn fetch_compacted_revision(client: &Client, prefix: &str) -> Result<i64, 
     client.send(&oldest).await.map(|_| 0).or_else(|error| super::find_compacted_revision(&error).ok_or(error))
 }
 
-async fn find_last_revision(session: &mut Session, prefix: &str) -> Result<i64, CliError> {
-    let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix).flag("keys_only", true);
-    let page = Pager::new(request).read_all(session).await?;
-    let targets = [Followed { parameter: "prefix", name: prefix.as_bytes() }];
-    let in_history = find_last_change(&session.client, &targets, page.revision).await?;
-    page.items.iter().map(|entry| entry.mod_revision).chain(in_history).max().ok_or_else(|| {
+async fn find_last_revision(client: &Client, prefix: &str) -> Result<i64, CliError> {
+    let options = Options { contents: Contents::Names, is_read_once: true, ..Options::default() };
+    let (mut mirror, target) = (Mirror::new(client.clone(), [], options), Target::from_prefix(prefix));
+    mirror.read(&target).await?;
+    mirror.find_last_change([&target]).await?.ok_or_else(|| {
         let prefix = quote(prefix.as_bytes());
         CliError::Usage(format!("--rollout takes a revision or a prefix, but no key begins with {prefix}"))
     })
@@ -102,11 +101,12 @@ async fn follow(
     progress: &mut Progress,
 ) -> Result<(), CliError> {
     let (revision, mut last_unblocked) = (question.revision, host_time());
+    let mut mirror = build_mirror(client, service);
     loop {
-        let view = match fetch_view(client, service).await {
+        let view = match read_view(&mut mirror).await {
             Err(error) if error.is_transient() || client.should_retry(&error) => {
                 progress.report(format!("cannot read the instances: {error}"));
-                tokio::time::sleep(POLL_INTERVAL).await;
+                mirror.wait_for_change(DEBOUNCE).await;
                 last_unblocked = host_time();
                 continue;
             }
@@ -123,12 +123,9 @@ async fn follow(
                 None => failure,
             });
         }
-        match behind.iter().find(|peer| peer.status.state == State::Blocked) {
-            Some(peer) if host_time().saturating_sub(last_unblocked) > OUTAGE_PATIENCE => {
-                return Err(build_failure(&view, revision, &peer.name, "it cannot use the keys, and its log says why"));
-            }
-            Some(_) => {}
-            None => last_unblocked = host_time(),
+        let blocked = behind.iter().find(|peer| peer.status.state == State::Blocked);
+        if let Some(peer) = blocked.filter(|_| host_time().saturating_sub(last_unblocked) > OUTAGE_PATIENCE) {
+            return Err(build_failure(&view, revision, &peer.name, "it cannot use the keys, and its log says why"));
         }
 
         let all = format_count(view.peers.len() as u64, "instance", "instances");
@@ -141,7 +138,13 @@ async fn follow(
         if has_succeeded {
             return Ok(());
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        // An instance that stays blocked sends no event.
+        timeout(if blocked.is_some() { 2 * RETRY_DELAY } else { Duration::MAX }, mirror.wait_for_change(DEBOUNCE))
+            .await
+            .ok();
+        if blocked.is_none() {
+            last_unblocked = host_time();
+        }
     }
 }
 

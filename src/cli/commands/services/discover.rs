@@ -3,7 +3,7 @@
 
 use super::absent::{describe_vanished, print_absent};
 use crate::args::Discover;
-use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
+use crate::client::{Method, Request};
 use crate::commands::rolling::wait::wait_for_rollout;
 use crate::commands::templates;
 use crate::exit::CliError;
@@ -12,50 +12,53 @@ use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use owo_colors::Style;
 use serde::Serialize;
-use std::collections::BTreeSet;
-use tenure_client::internal::discover::{self, InstanceList, Notice, ServiceQuery};
+use tenure_client::internal::discover::{Change, Notice, Roster, list_service_prefixes};
 use tenure_client::internal::instance::Instance;
-use tokio::sync::watch;
+use tenure_client::internal::mirror::Options;
 
 pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliError> {
     if args.absent {
         return print_absent(session, &args.services).await;
     }
     let mode = session.mode.require_one_of(if args.watch { Mode::BASIC } else { Mode::WITH_VALUE })?;
-    let requests = discover::build_list_requests(&args.services);
-    if requests.iter().try_fold(false, |_, request| session.print_if_curl(request))? {
+    let print_curl = |_, prefix| session.print_if_curl(&Request::new(Method::Get, "/v1/kv").with("prefix", prefix));
+    if list_service_prefixes(&args.services).iter().try_fold(false, print_curl)? {
         return Ok(());
     }
     if let Some(template) = &args.template {
         return Box::pin(templates::render_services(session, template, &args.services, &args.delivery)).await;
     }
     if let Some(change) = &args.awaited_change {
-        Box::pin(wait_for_rollout(session, &args.services, change, args.wait)).await?;
+        Box::pin(wait_for_rollout(&session.client, &args.services, change, args.wait)).await?;
     }
-    let services = ServiceQuery { client: &session.client, names: &args.services, on_notice: print_notice };
+    let options =
+        Options { keeps_services: !args.delivery.allow_empty, is_read_once: !args.watch, ..Options::default() };
+    let mut roster = Roster::new(session.client.clone(), &args.services, options, print_notice);
     if !args.watch {
-        return print_instances(&mut session.out, mode, &services.list_instances().await?);
+        roster.read().await?;
+        return print_instances(&mut session.out, mode, &roster);
     }
-    let mut signals = Signals::listen_for_stop()?;
-    let (published, rosters) = watch::channel(None);
-    let mut vanished = BTreeSet::new();
-    let publish = |roster: &InstanceList| {
-        let mut roster = roster.clone();
-        if let Some(last) = published.borrow().as_ref().filter(|_| !args.delivery.allow_empty) {
-            vanished = add_vanished(&mut roster, last, &vanished);
+    let (mut signals, mut is_first) = (Signals::listen_for_stop()?, true);
+    loop {
+        let changes = tokio::select! {
+            changes = roster.next() => changes?,
+            stop = signals.next() => return Err(CliError::SilentExit(signal_exit_code(stop))),
+        };
+        if mode != Mode::Json {
+            changes
+                .iter()
+                .try_for_each(|(change, instance)| print_change(&mut session.out, mode, *change, instance))?;
+        } else if std::mem::take(&mut is_first) || !changes.is_empty() {
+            session.out.print_json_line(&roster.to_json_document())?;
         }
-        published.send_replace(Some(roster));
-    };
-    tokio::select! {
-        refused = services.watch(publish) => match refused? {},
-        error = print_changes(&mut session.out, mode, rosters) => Err(error),
-        stop = signals.next() => Err(CliError::SilentExit(signal_exit_code(stop))),
+        session.out.flush()?;
     }
 }
 
 fn print_notice(notice: Notice<'_>) {
     print_note(&match notice {
         Notice::Invalid { key, why } => format!("discover: skipping {}: {why}", escape_bytes(key)),
+        Notice::Vanished(service) => format!("discover: {}", describe_vanished(service)),
         Notice::Unreachable(error) => {
             format!("discover: not current; keeping any instances found so far: {error}")
         }
@@ -63,8 +66,8 @@ fn print_notice(notice: Notice<'_>) {
     });
 }
 
-fn print_instances(out: &mut Printer, mode: Mode, roster: &InstanceList) -> Result<(), CliError> {
-    let mut instances = roster.instances.values();
+fn print_instances(out: &mut Printer, mode: Mode, roster: &Roster) -> Result<(), CliError> {
+    let mut instances = roster.instances();
     match mode {
         Mode::Json => out.print_json(&roster.to_json_document()),
         Mode::Ndjson => instances.try_for_each(|instance| out.print_json_line(instance)),
@@ -83,74 +86,22 @@ fn instance_table_row(instance: &Instance) -> [String; 4] {
     [name, or_none(&instance.address), or_none(&instance.node), escape_bytes(instance.format_meta().as_bytes())]
 }
 
-/// Adds the last instances of the services that have vanished, now or earlier. Returns the names of these services.
-fn add_vanished(roster: &mut InstanceList, last: &InstanceList, earlier: &BTreeSet<String>) -> BTreeSet<String> {
-    let listed: BTreeSet<_> = roster.instances.values().map(|instance| instance.name.clone()).collect();
-    let mut vanished = BTreeSet::new();
-    for (key, instance) in &last.instances {
-        if !listed.contains(&instance.name) && (roster.is_from_other_store || earlier.contains(&instance.name)) {
-            roster.instances.insert(key.clone(), instance.clone());
-            vanished.insert(instance.name.clone());
-        }
-    }
-    for service in vanished.difference(earlier) {
-        print_note(&format!("discover: {}", describe_vanished(service)));
-    }
-    vanished
-}
-
-/// Prints a line for each instance that appears, changes or disappears. In JSON mode, prints the full list after each
-/// change.
-async fn print_changes(out: &mut Printer, mode: Mode, mut rosters: watch::Receiver<Option<InstanceList>>) -> CliError {
-    let mut known = InstanceList::default();
-    loop {
-        if rosters.changed().await.is_err() {
-            return CliError::other("the watch for changes stopped unexpectedly");
-        }
-        let now = rosters.borrow_and_update().clone().unwrap_or_default();
-        let told = if mode == Mode::Json {
-            out.print_json_line(&now.to_json_document())
-        } else {
-            print_instance_diff(out, mode, &known, &now)
-        };
-        if let Err(error) = told.and_then(|()| out.flush()) {
-            return error;
-        }
-        known = now;
-    }
-}
-
 #[derive(Debug, Serialize)]
-struct Change<'a> {
+struct ChangeLine<'a> {
     r#type: &'static str,
     #[serde(flatten)]
     instance: &'a Instance,
 }
 
-fn print_instance_diff(
-    out: &mut Printer,
-    mode: Mode,
-    known: &InstanceList,
-    now: &InstanceList,
-) -> Result<(), CliError> {
-    for Difference { kind, value: instance, .. } in diff_maps(&known.instances, &now.instances) {
-        let what = match kind {
-            ChangeKind::Added => "here",
-            ChangeKind::Changed => "changed",
-            ChangeKind::Removed => "gone",
-        };
-        if mode == Mode::Ndjson {
-            out.print_json_line(&Change { r#type: what, instance })?;
-            continue;
-        }
-        let style = if what == "gone" { Style::new().red() } else { Style::new().green() };
-        let what = match what {
-            "here" if out.is_terminal() => "added",
-            "gone" if out.is_terminal() => "removed",
-            what => what,
-        };
-        let what = out.colourize(&format!("{what:<7}"), style);
-        out.print_raw_line(format!("{what} {}", instance_table_row(instance).join("  ").trim_end()))?;
+fn print_change(out: &mut Printer, mode: Mode, change: Change, instance: &Instance) -> Result<(), CliError> {
+    let (word, terminal_word, style) = match change {
+        Change::Added => ("here", "added", Style::new().green()),
+        Change::Changed => ("changed", "changed", Style::new().green()),
+        Change::Removed => ("gone", "removed", Style::new().red()),
+    };
+    if mode == Mode::Ndjson {
+        return out.print_json_line(&ChangeLine { r#type: word, instance });
     }
-    Ok(())
+    let word = out.colourize(&format!("{:<7}", if out.is_terminal() { terminal_word } else { word }), style);
+    out.print_raw_line(format!("{word} {}", instance_table_row(instance).join("  ").trim_end()))
 }

@@ -6,4 +6,3 @@ pub(crate) mod dns;
 pub(in crate::commands) mod lost;
 pub(crate) mod maintenance;
 pub(crate) mod register;
-pub(in crate::commands) mod vanished;

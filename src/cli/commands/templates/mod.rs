@@ -15,17 +15,17 @@ mod state_file;
 mod target;
 mod written;
 
-use super::keys::follow::RETRY_DELAY;
 use super::rolling::{Beginning, Change, Fleet, Program, Setback, Source, Version};
 use crate::args::{Delivery, Render};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use file_set::FileModes;
-use source::{Input, RenderJob, Renderer, is_no_keys_error};
+use source::{Input, RenderJob, Renderer};
 use std::path::Path;
 use std::time::Duration;
 use target::{Target, listen_for_stop};
+use tenure_client::internal::mirror::RETRY_DELAY;
 use tenure_dial::internal::Backoff;
 
 const RELOAD_DELAY_MAX: Duration = Duration::from_secs(60);
@@ -123,15 +123,15 @@ impl Updater<'_> {
             _ if problem == self.problem => {}
             (Some(error), _) => {
                 let hint = error.hint().map(|hint| format!(" ({hint})")).unwrap_or_default();
-                print_note(&format!("{label}: {}{hint}; leaving {file} unchanged", error.message()));
+                print_note(&format!("{label}: not current: {}{hint}; leaving {file} unchanged", error.message()));
             }
             (None, Some(Problem::Outage)) => print_note(&format!("{label}: the members are responding again")),
-            (None, _) => print_note(&format!("{label}: {file} can be updated again")),
+            (None, _) => print_note(&format!("{label}: {file} is current again")),
         }
         self.problem = problem;
     }
 
-    /// Returns only if there are no keys for the first file, or if the cluster refuses `discover`. `render` waits for its
+    /// Returns only if the first file's prefix has no keys, or if the cluster refuses `discover`. `render` waits for its
     /// rights instead.
     async fn keep_updated(&mut self) -> CliError {
         let mut backoff = Backoff::new(RETRY_DELAY * 2, RELOAD_DELAY_MAX);
@@ -144,7 +144,7 @@ impl Updater<'_> {
                 {
                     return error.into();
                 }
-                Err(error) if !has_file && is_no_keys_error(&error) => return error,
+                Err(error) if !has_file && self.renderer.is_mistyped(&error) => return error,
                 updated => {
                     has_file |= updated.is_ok();
                     self.renderer.record_if_written();
@@ -169,7 +169,7 @@ impl Updater<'_> {
         self.renderer.build_version(text).await
     }
 
-    /// Fails only if there are no keys for the first file.
+    /// Fails only if the first file's prefix has no keys.
     async fn find_first_version(&mut self, fleet: &Fleet<'_>) -> Result<Version<Vec<u8>>, CliError> {
         loop {
             if let Some(value) = self.target.read_last_good() {
@@ -178,7 +178,7 @@ impl Updater<'_> {
             // Without a file, the program is not serving yet, so the first one takes no turn.
             let newest = self.try_read().await;
             let safer = fleet.find_safer_start(self, newest.as_ref().ok()).await;
-            if safer.is_none() && newest.as_ref().is_err_and(is_no_keys_error) {
+            if safer.is_none() && newest.as_ref().is_err_and(|error| self.renderer.is_mistyped(error)) {
                 return newest;
             }
             self.report(newest.as_ref().err());
@@ -210,12 +210,12 @@ impl Source<Vec<u8>> for Updater<'_> {
     }
 
     async fn wait_for_change(&mut self) {
-        if let Some(outage) = self.renderer.wait_for_change().await {
-            self.report(Some(&outage));
-        }
+        self.renderer.wait_for_change().await;
     }
 
-    fn list_again(&mut self) {}
+    fn list_again(&mut self) {
+        self.renderer.list_again();
+    }
 
     fn is_in_effect(&self, contents: &Vec<u8>) -> bool {
         self.target.is_in_effect(contents)

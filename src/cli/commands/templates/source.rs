@@ -1,8 +1,7 @@
 //! Reads what a template asks for, or a prefix, and follows it.
 //!
 //! The template says which keys it needs only while it is rendered, so it is rendered until it asks for no more.
-//! Invariants: all keys of one rendering are read at one revision. A store that has nothing for a rendering does not
-//! empty the result, unless the user allows that. This module must not know how the text is delivered.
+//! Invariant: all keys of one rendering are those of one revision. This module must not know how the text is delivered.
 
 use super::at_least::{Choice, Rule};
 use super::file_set::{FileModes, FileSet};
@@ -10,15 +9,12 @@ use super::jinja::{self, Blame, KeyData, Lookup, OddInstance, Rendering};
 use super::replace::read_regular_file;
 use super::written::WrittenInstances;
 use crate::args::Delivery;
-use crate::client::{Entry, Error, Method, Request};
+use crate::client::{Entry, Error};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
-use crate::commands::keys::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
-use crate::commands::keys::pages::{Page, Pager};
 use crate::commands::listing::format_count;
-use crate::commands::masking::{flag_secrets, hide_values, require_values};
-use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_source};
-use crate::commands::services::absent::{Absence, Cause, describe_vanished, fetch_absences, list_reason_prefixes};
-use crate::commands::services::vanished::{LastInstances, fetch_position};
+use crate::commands::masking::hide_values;
+use crate::commands::rolling::{Change, Origin, Version, hash_source};
+use crate::commands::services::absent::{Absence, describe_vanished, fetch_absences, list_reason_prefixes};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::nested::{Nested, parse_stored_file, read_document, require_text, spell_nested};
 use crate::formats::numbers::{spell_document, spell_instance};
@@ -28,12 +24,15 @@ use crate::session::{Session, print_note};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use tenure_client::internal::follow::Position;
+use std::time::Duration;
 use tenure_client::internal::instance::{Instance, InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
-use tenure_model::limits::WATCH_TARGETS_MAX;
+use tenure_client::internal::mirror::{Contents, Emptiness, Mirror, Need, Options, RETRY_DELAY, Target};
+use tenure_env::host_time;
+use tokio::time::timeout;
 
-/// How many of a watch's targets each of `REASON_PREFIXES` may take.
-const REASON_TARGETS_MAX: usize = 16;
+/// No event tells of an edited template or file, of a schema, or that a key has become secret. So the keys are listed
+/// and rendered this often.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 const LOOKUPS_MAX: usize = 10_000;
 
 #[derive(Clone, Copy)]
@@ -55,10 +54,9 @@ pub(super) struct RenderJob<'a> {
 #[derive(Default)]
 struct Reading {
     data: KeyData,
-    /// Each key or prefix, after the parameter that selects it.
-    targets: BTreeSet<(&'static str, String)>,
-    /// For each of `REASON_PREFIXES`, the prefixes that say why instances which the file may have are absent.
-    reason_targets: [BTreeSet<(&'static str, String)>; 2],
+    targets: BTreeMap<Target, Need>,
+    /// The prefixes that say why instances which the file may have are absent.
+    reason_targets: BTreeSet<Target>,
     /// The instances whose labels make the template fail.
     left_out: BTreeMap<InstanceName, OddInstance>,
     /// Says which service has too few instances, if any has.
@@ -69,19 +67,15 @@ struct Reading {
     may_have_secret_instances: bool,
     /// Warnings, and why entries of a service are no instances. Each is printed when it is new.
     notes: BTreeSet<String>,
-    keys: KeyRevisions,
-    /// `None` if a read failed.
-    revision: Option<i64>,
-    /// `None` until a service is read.
-    position: Option<Position>,
 }
 
 impl Reading {
-    /// From here on, a failure lasts until the keys change, so they must be watched.
-    fn record_page(&mut self, asked_revision: Option<i64>, target: (&'static str, String), page: &Page) {
-        self.revision = asked_revision.or(Some(page.revision));
-        self.targets.insert(target);
-        self.keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
+    fn has_services(&self) -> bool {
+        self.data.keys().any(|lookup| matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames))
+    }
+
+    fn is_used(&self, target: &Target) -> bool {
+        self.targets.contains_key(target) || self.reason_targets.contains(target)
     }
 }
 
@@ -90,52 +84,35 @@ fn no_keys_error(message: String) -> CliError {
     CliError::Failed { message, hint: Some(hint), code: NOT_FOUND }
 }
 
-pub(super) fn is_no_keys_error(error: &CliError) -> bool {
-    matches!(error, CliError::Failed { code: NOT_FOUND, .. })
-}
-
-/// Returns the targets, or their common prefix if they are more than `count_max`.
-fn list_targets<'a>(targets: &'a BTreeSet<(&'static str, String)>, count_max: usize) -> Vec<Followed<'a>> {
-    let targets = targets.iter().map(|(parameter, name)| Followed { parameter, name: name.as_bytes() });
-    if targets.len() <= count_max {
-        return targets.collect();
-    }
-    let common = targets
-        .map(|target| target.name)
-        .reduce(|one, other| &one[..one.iter().zip(other).take_while(|(mine, theirs)| mine == theirs).count()]);
-    vec![Followed { parameter: "prefix", name: common.unwrap_or_default() }]
-}
-
 pub(super) struct Renderer<'a> {
-    session: &'a mut Session,
+    session: &'a Session,
     job: &'a RenderJob<'a>,
     args: &'a Delivery,
     reading: Reading,
-    last_change: LastChange,
-    last_instances: LastInstances,
+    mirror: Mirror,
+    next_recheck: Duration,
     written: WrittenInstances<'a>,
     /// The instances that the last successful rendering has left out, and the hash of its template.
     known_odd: Vec<OddInstance>,
     known_odd_source: u32,
-    /// Whether the last of the template's keys is known to have been deleted. This outlasts a compaction.
-    has_seen_last_delete: bool,
     /// The hash of the template as it was last read.
     pub(super) source: u32,
 }
 
 impl<'a> Renderer<'a> {
-    pub(super) fn new(session: &'a mut Session, job: &'a RenderJob<'a>, args: &'a Delivery) -> Self {
+    pub(super) fn new(session: &'a Session, job: &'a RenderJob<'a>, args: &'a Delivery) -> Self {
+        let is_read_once = args.to.is_none() || args.once;
+        let options = Options { contents: Contents::MarkedValues, keeps_services: !args.allow_empty, is_read_once };
         Self {
             session,
             job,
             args,
             reading: Reading::default(),
-            last_change: LastChange::default(),
-            last_instances: LastInstances::default(),
+            mirror: Mirror::new(session.client.clone(), [], options),
+            next_recheck: host_time() + RECHECK_INTERVAL,
             written: WrittenInstances::load(args, job.label),
             known_odd: Vec::new(),
             known_odd_source: 0,
-            has_seen_last_delete: false,
             source: 0,
         }
     }
@@ -144,7 +121,13 @@ impl<'a> Renderer<'a> {
     pub(super) async fn render(&mut self) -> Result<Vec<u8>, CliError> {
         self.record_if_written();
         let reported = std::mem::take(&mut self.reading).notes;
-        let rendered = self.build_contents().await;
+        let was_current = self.mirror.is_current();
+        let mut rendered = self.build_contents().await;
+        // The mirror's revision may have been compacted just now. After an error, it starts over.
+        if was_current && matches!(&rendered, Err(CliError::Client(error)) if !error.is_transient()) {
+            self.reading = Reading::default();
+            rendered = self.build_contents().await;
+        }
         for note in self.reading.notes.difference(&reported) {
             print_note(&format!("{}: {note}", self.job.label));
         }
@@ -156,6 +139,16 @@ impl<'a> Renderer<'a> {
         self.written.record_if_written();
     }
 
+    /// Whether the error is that there are no keys, and waiting would not help. A service may get its first instance.
+    pub(super) fn is_mistyped(&self, error: &CliError) -> bool {
+        matches!(error, CliError::Failed { code: NOT_FOUND, .. }) && !self.reading.has_services()
+    }
+
+    pub(super) fn list_again(&mut self) {
+        self.mirror.list_again();
+        self.next_recheck = host_time() + RECHECK_INTERVAL;
+    }
+
     pub(super) fn should_retry(&self, error: &Error) -> bool {
         error.is_transient() || self.session.client.should_retry(error)
     }
@@ -163,7 +156,7 @@ impl<'a> Renderer<'a> {
     /// Renders the present template with the keys as they were at a revision.
     pub(super) async fn render_at(&mut self, revision: i64) -> Result<Version<Vec<u8>>, CliError> {
         let mut past = Renderer::new(self.session, self.job, self.args);
-        past.reading.revision = Some(revision);
+        past.mirror = past.mirror.at_revision(revision);
         past.written = WrittenInstances::default();
         let text = past.build_contents().await.map_err(|error| hide_values(error, &past.reading.secret_values))?;
         past.build_version(text).await
@@ -178,6 +171,10 @@ impl<'a> Renderer<'a> {
 
     async fn render_template(&mut self, path: &Path) -> Result<Vec<u8>, CliError> {
         let rendered = self.read_until_rendered(path).await;
+        // A rendering that fails may stop before targets whose history will matter again.
+        if rendered.is_ok() || self.mirror.state().targets().len() > 2 * LOOKUPS_MAX {
+            self.mirror.retain_targets(|target| self.reading.is_used(target));
+        }
         let has_read_all = !matches!(rendered, Err(CliError::Client(_)));
         if let Some(shortage) = self.reading.shortage.take().filter(|_| has_read_all) {
             if !self.reading.must_write {
@@ -193,7 +190,6 @@ impl<'a> Renderer<'a> {
         let Reading { data, left_out, may_have_secret_instances, .. } = &self.reading;
         self.written.record_rendering(&text, data, *may_have_secret_instances);
         (self.known_odd, self.known_odd_source) = (left_out.values().cloned().collect(), self.source);
-        self.last_instances.retain(|name| data.contains_key(&Lookup::Service(name.to_owned())));
         Ok(text)
     }
 
@@ -212,51 +208,50 @@ impl<'a> Renderer<'a> {
         Ok(())
     }
 
-    /// Refuses a text for which the store had no key at all, unless its keys were deleted or nothing would be lost.
+    /// Refuses a text that lacks keys in a way which the mirror doubts, unless nothing would be lost.
     async fn require_keys(&mut self, text: &[u8]) -> Result<(), CliError> {
-        let Reading { data, targets, keys, revision, .. } = &self.reading;
-        self.has_seen_last_delete &= keys.is_empty();
-        self.last_instances.has_seen_departure &= keys.is_empty();
-        let is_service = |lookup: &Lookup| matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames);
-        self.has_seen_last_delete |= self.last_instances.has_seen_departure && data.keys().all(is_service);
-        let (Some((_, first)), Some(revision)) = (targets.first(), *revision) else { return Ok(()) };
-        if !keys.is_empty() || self.args.allow_empty || self.has_seen_last_delete {
+        let Reading { targets, .. } = &self.reading;
+        let needs = || targets.iter().map(|(target, need)| (target, *need));
+        if self.args.allow_empty || self.mirror.state().check_emptiness(needs()).is_ok() {
             return Ok(());
         }
         // The template has a default for each key that it reads, or it would have failed. A service needs none.
-        let has_services = data.keys().any(is_service);
         let is_harmless = match self.args.to.as_deref().and_then(read_regular_file) {
-            Some(there) => there == text || (there.is_empty() && !has_services),
-            None => !has_services,
+            Some(there) => there == text || (there.is_empty() && !self.reading.has_services()),
+            None => !self.reading.has_services(),
         };
         if is_harmless {
             return Ok(());
         }
-        let others = if targets.len() > 1 { ", or for anything else that the template reads" } else { "" };
-        let refusal = no_keys_error(format!("the store has no keys for {first}{others}"));
-        // One by one, because a common prefix would cover other keys too.
-        let targets: Vec<_> =
-            targets.iter().map(|(parameter, name)| Followed { parameter, name: name.as_bytes() }).collect();
-        let deleted = find_last_change(&self.session.client, &targets, revision).await;
-        deleted.inspect_err(|_| self.reading.revision = None)?.map(drop).ok_or(refusal)
+        // The keys may have been deleted before this process began.
+        self.mirror.find_last_change(targets.keys()).await?;
+        self.mirror.state().check_emptiness(needs()).map_err(|emptiness| {
+            let has_others = targets.len() > 1 && !matches!(emptiness, Emptiness::OtherStore(_));
+            let others = if has_others { ", or for anything else that the template reads" } else { "" };
+            let name = escape_bytes(emptiness.target().name());
+            no_keys_error(format!("the store has no keys for {name}{}{others}", emptiness.describe_cause()))
+        })
+    }
+
+    async fn read_entries(&mut self, target: Target, need: Need) -> Result<Vec<Entry>, CliError> {
+        self.mirror.read(&target).await?;
+        let entries = self.mirror.state().list(&target).map(|(_, entry)| entry.clone()).collect();
+        self.reading.targets.entry(target).or_insert(need);
+        Ok(entries)
     }
 
     async fn read_files(&mut self, prefix: &str, modes: FileModes) -> Result<FileSet, CliError> {
         self.source = hash_source(prefix.as_bytes());
-        let revision = self.reading.revision.take();
-        let request =
-            Request::new(Method::Get, "/v1/kv").with_optional_param("revision", revision).with("prefix", prefix);
-        let page = Pager::new(flag_secrets(request)).read_all(self.session).await?;
-        require_values(&page.items)?;
-        self.reading.record_page(revision, ("prefix", prefix.to_owned()), &page);
-        let files = FileSet::from_entries(&page.items, prefix, modes, &mut self.reading.notes)?;
+        let target = Target::from_prefix(prefix);
+        let entries = self.read_entries(target.clone(), Need::KnownPrefix).await?;
+        let files = FileSet::from_entries(&entries, prefix, modes, &mut self.reading.notes)?;
         if files.0.len() < self.args.at_least {
             let count = format_count(files.0.len() as u64, "key", "keys");
             return Err(CliError::other(format!("{prefix} has {count}, but needs at least {}", self.args.at_least)));
         }
-        if files.0.is_empty() && !self.args.allow_empty {
-            return Err(no_keys_error(format!("no key begins with {prefix}")));
-        }
+        let need = if self.args.allow_empty { Need::Nothing } else { Need::KnownPrefix };
+        let refuse = |emptiness: Emptiness<'_>| format!("no key begins with {prefix}{}", emptiness.describe_cause());
+        self.mirror.state().check_emptiness([(&target, need)]).map_err(refuse).map_err(no_keys_error)?;
         Ok(files)
     }
 
@@ -327,54 +322,47 @@ impl<'a> Renderer<'a> {
     }
 
     async fn read(&mut self, lookup: Lookup) -> Result<(), CliError> {
-        let (parameter, name) = match &lookup {
-            Lookup::Key(key) | Lookup::StoredFile(key) => ("key", key.clone()),
-            Lookup::Tree(prefix) | Lookup::Config(prefix) => ("prefix", prefix.clone()),
-            Lookup::Service(service) => ("prefix", format!("{SERVICES_PREFIX}{service}/")),
-            Lookup::ServiceNames => ("prefix", SERVICES_PREFIX.to_owned()),
+        let mut entries = match &lookup {
+            Lookup::Key(key) | Lookup::StoredFile(key) => {
+                self.read_entries(Target::Key(key.clone().into()), Need::Item).await?
+            }
+            Lookup::Tree(prefix) | Lookup::Config(prefix) => {
+                self.read_entries(Target::from_prefix(&**prefix), Need::Prefix).await?
+            }
+            Lookup::Service(service) => self.read_instances(&format!("{SERVICES_PREFIX}{service}/")).await?,
+            Lookup::ServiceNames => self.read_instances(SERVICES_PREFIX).await?,
         };
-        let revision = self.reading.revision.take();
-        let request = Request::new(Method::Get, "/v1/kv").with_optional_param("revision", revision);
-        let request = match &lookup {
-            Lookup::Key(key) => request.with("start", key).with("end", format!("{key}\0")),
-            _ => request.with("prefix", &name),
-        };
-        let mut page = Pager::new(flag_secrets(request)).read_all(self.session).await?;
-        require_values(&page.items)?;
         let schema = match &lookup {
-            Lookup::Config(prefix) => fetch_prefix_schema(self.session, prefix.as_bytes(), false).await?,
+            Lookup::Config(prefix) => {
+                let schema = fetch_prefix_schema(self.session, prefix.as_bytes(), false).await;
+                schema.inspect_err(|_| self.mirror.list_again())?
+            }
             _ => PrefixSchema::default(),
         };
-        self.reading.record_page(revision, (parameter, name.clone()), &page);
-        if matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames) {
-            self.add_vanished(&name, &mut page.items).await?;
-            self.reading.may_have_secret_instances |= page.items.iter().any(|entry| entry.is_secret);
-        }
-        let secrets = page.items.iter().filter(|entry| entry.is_secret);
+        let secrets = entries.iter().filter(|entry| entry.is_secret);
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
-        let value = match (&lookup, page.items.first()) {
-            (Lookup::Service(service), _) => Some(self.list_service(service, &page.items).await?),
-            (Lookup::ServiceNames, _) => Some(self.add_all_services(&page.items).await?),
+        let value = match (&lookup, entries.first()) {
+            (Lookup::Service(service), _) => Some(self.list_service(service, &entries).await?),
+            (Lookup::ServiceNames, _) => Some(self.add_all_services(&entries).await?),
             (_, None) => None,
             (Lookup::Key(_) | Lookup::StoredFile(_), Some(entry)) => Some(require_text(entry)?.into()),
             (Lookup::Tree(prefix), _) => {
-                page.items.retain(|entry| !entry.is_folder_marker());
-                let nested = Nested::from_entries(&page.items, prefix.as_bytes(), &schema)?;
+                entries.retain(|entry| !entry.is_folder_marker());
+                let nested = Nested::from_entries(&entries, prefix.as_bytes(), &schema)?;
                 let mut data = nested.to_data()?;
                 spell_nested(&mut data, &nested);
                 Some(data)
             }
             (Lookup::Config(prefix), _) => {
-                for (entry, settings) in page.items.iter().filter_map(|entry| Some((entry, parse_stored_file(entry)?)))
-                {
+                for (entry, settings) in entries.iter().filter_map(|entry| Some((entry, parse_stored_file(entry)?))) {
                     let (key, file) = (
                         escape_bytes(&entry.key_bytes()),
                         serde_json::json!({ "text": entry.value, "settings": settings }),
                     );
                     self.reading.data.insert(Lookup::StoredFile(key), Some(file));
                 }
-                let document = read_document(&page.items, prefix.as_bytes(), &schema)?;
-                Some(spell_document(document, &page.items, prefix, &schema))
+                let document = read_document(&entries, prefix.as_bytes(), &schema)?;
+                Some(spell_document(document, &entries, prefix, &schema))
             }
         };
         self.reading.data.insert(lookup, value);
@@ -457,13 +445,10 @@ impl<'a> Renderer<'a> {
     /// Returns the absent instances of a service or of all, and has their reasons watched.
     async fn read_absences(&mut self, service: Option<&str>) -> Result<Vec<Absence>, CliError> {
         let prefix = service.map_or_else(|| SERVICES_PREFIX.to_owned(), |name| format!("{SERVICES_PREFIX}{name}/"));
-        for (targets, prefix) in self.reading.reason_targets.iter_mut().zip(list_reason_prefixes(&prefix)) {
-            targets.insert(("prefix", prefix));
-        }
-        // An error leaves the revision unset, so that the caller retries without waiting for a change.
-        let revision = self.reading.revision.take();
-        let mut absences = fetch_absences(&self.session.client, service, revision).await?;
-        self.reading.revision = revision;
+        self.follow_reasons(&prefix).await?;
+        let absences = fetch_absences(&self.session.client, service, Some(self.mirror.state().revision())).await;
+        // The caller must then retry without waiting for a change.
+        let mut absences = absences.inspect_err(|_| self.mirror.list_again())?;
         absences.retain(|absence| !self.reading.left_out.contains_key(&absence.name));
         Ok(absences)
     }
@@ -488,60 +473,48 @@ impl<'a> Renderer<'a> {
         services
     }
 
-    /// Gives a service that the store has forgotten its last instances. The rest of the file can then still change, and
-    /// the first service that registers in a new store does not drop the others.
-    async fn add_vanished(&mut self, prefix: &str, entries: &mut Vec<Entry>) -> Result<(), CliError> {
-        let may_keep = self.args.to.is_some() && !self.args.once && !self.args.allow_empty;
-        let Some(revision) = self.reading.revision.filter(|_| may_keep) else { return Ok(()) };
-        let position = match self.reading.position.take() {
-            Some(position) => position,
-            None => fetch_position(&self.session.client, prefix, revision)
-                .await
-                .inspect_err(|_| self.reading.revision = None)?,
-        };
-        let vanished = self.last_instances.add_vanished(prefix, &position, entries);
-        self.reading.position = Some(position);
-        for service in vanished {
-            self.reading.notes.insert(describe_vanished(&service));
-            for absence in self.read_absences(Some(&service)).await? {
-                if absence.cause != Cause::LostContact {
-                    self.last_instances.stop_keeping(&absence.name);
-                    entries.retain(|entry| entry.key != absence.entry.key);
-                }
-            }
+    async fn follow_reasons(&mut self, prefix: &str) -> Result<(), CliError> {
+        for target in list_reason_prefixes(prefix).map(Target::from_prefix) {
+            self.mirror.read(&target).await?;
+            self.reading.reason_targets.insert(target);
         }
         Ok(())
     }
 
+    /// A service that a new store lacks has its last instances here. The rest of the file can then still change, and the
+    /// first service that registers does not drop the others.
+    async fn read_instances(&mut self, prefix: &str) -> Result<Vec<Entry>, CliError> {
+        let target = Target::from_prefix(prefix);
+        self.mirror.read(&target).await?;
+        for service in Vec::from_iter(self.mirror.state().list_vanished().map(str::to_owned)) {
+            let own_prefix = format!("{SERVICES_PREFIX}{service}/");
+            if own_prefix.starts_with(prefix) {
+                self.reading.notes.insert(describe_vanished(&service));
+                // The mirror then drops a kept instance that an operator takes out.
+                self.follow_reasons(&own_prefix).await?;
+            }
+        }
+        let entries = self.read_entries(target, Need::Item).await?;
+        self.reading.may_have_secret_instances |= entries.iter().any(|entry| entry.is_secret);
+        Ok(entries)
+    }
+
     /// Finds out where the text of the last rendering stands in the history.
     pub(super) async fn build_version(&mut self, text: Vec<u8>) -> Result<Version<Vec<u8>>, CliError> {
-        let mut in_history = None;
-        if let Some(revision) = self.reading.revision {
-            let found = find_last_change(
-                &self.session.client,
-                &list_targets(&self.reading.targets, WATCH_TARGETS_MAX),
-                revision,
-            )
-            .await;
-            in_history = found.inspect_err(|_| self.reading.revision = None)?;
-        }
-        let keys = self.reading.keys.clone();
-        let revision = self.last_change.update(keys.values().copied().max(), in_history, self.reading.revision);
-        let origin = self.reading.revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
+        let targets = &self.reading.targets;
+        let revision = self.mirror.find_last_change(targets.keys()).await?;
+        let origin = (!targets.is_empty()).then(|| Origin::new(self.mirror.state(), targets.keys()));
         Ok(Version { value: text, change: Change { revision, source: self.source }, origin })
     }
 
-    /// Returns the error if an outage ends the wait.
-    pub(super) async fn wait_for_change(&mut self) -> Option<CliError> {
+    pub(super) async fn wait_for_change(&mut self) {
         self.record_if_written();
-        let Reading { targets, reason_targets, keys, revision, .. } = &mut self.reading;
-        let on_delete = |key: &[u8]| {
-            self.last_instances.record_delete(key);
-            self.has_seen_last_delete |= keys.remove(key).is_some() && keys.is_empty();
-        };
-        let reasons: Vec<_> = reason_targets.iter().flat_map(|some| list_targets(some, REASON_TARGETS_MAX)).collect();
-        let (client, mut targets) = (&self.session.client, list_targets(targets, WATCH_TARGETS_MAX - reasons.len()));
-        targets.extend(reasons);
-        wait_for_changes_to_settle(client, &targets, *revision, self.args.debounce, on_delete).await.map(CliError::from)
+        // A template that has read nothing is most likely being edited.
+        let is_broken = self.reading.targets.is_empty() && self.mirror.is_current();
+        let limit = if is_broken { RETRY_DELAY } else { self.next_recheck.saturating_sub(host_time()) };
+        timeout(limit, self.mirror.wait_for_change(self.args.debounce)).await.ok();
+        if host_time() >= self.next_recheck {
+            self.list_again();
+        }
     }
 }

@@ -1,15 +1,18 @@
 //! Registers service instances, and follows them. Background tasks drive the protocols that `tenure register` and
 //! `tenure discover` use.
 
-use crate::internal::discover::{InstanceList, Notice, ServiceQuery};
+use crate::internal::discover::{Notice, Roster};
 use crate::internal::freshness::Freshness;
+use crate::internal::http;
 use crate::internal::instance::InstanceName;
+use crate::internal::mirror::Options;
 use crate::internal::register::{Event, Health, RegisterError, RegisterPlan, RegisteredKey, Registrar};
 use crate::internal::time::Instant;
 use crate::scope::{Deadline, before_expiry, runtime_gone, spawn};
 use crate::{Compare, Error, Holder, Instance, Live, Op, Result, Tenure};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -58,19 +61,10 @@ impl Tenure {
         freshness.confirm(Instant::now());
         let reporter = freshness.clone();
         spawn(async move {
-            let query = ServiceQuery { client: &client, names: &[name], on_notice: log_notice };
-            let publish = |list: &InstanceList| {
-                let keeps_last = list.is_from_other_store && list.instances.is_empty();
-                reporter.set_rejecting(keeps_last);
-                if keeps_last {
-                    let service = &query.names[0];
-                    tracing::warn!(service, "the store was replaced and has no instances; keeping the last ones");
-                } else {
-                    instances.send_replace(list.instances.values().cloned().collect());
-                }
-            };
+            let options = Options { keeps_services: true, ..Options::default() };
+            let roster = Roster::new(client, &[name], options, log_notice).with_freshness(reporter.clone());
             tokio::select! {
-                Err(error) = Box::pin(query.watch_with_freshness(reporter.clone(), publish)) => {
+                Err(error) = Box::pin(publish_instances(roster, &instances, &reporter)) => {
                     if let Err(error) = failed.send(error) {
                         tracing::error!(%error, "the list of instances is no longer updated");
                     }
@@ -86,10 +80,29 @@ impl Tenure {
     }
 }
 
+async fn publish_instances(
+    mut roster: Roster,
+    instances: &watch::Sender<Vec<Instance>>,
+    freshness: &Freshness,
+) -> std::result::Result<Infallible, http::Error> {
+    let mut is_first = true;
+    loop {
+        let changes = roster.next().await?;
+        freshness.set_rejecting(roster.has_vanished_service());
+        if std::mem::take(&mut is_first) || !changes.is_empty() {
+            instances.send_replace(roster.instances().cloned().collect());
+        }
+    }
+}
+
 fn log_notice(notice: Notice<'_>) {
-    // `Freshness` logs the outages.
-    if let Notice::Invalid { key, why } = notice {
-        tracing::warn!(key = %key.escape_ascii(), why, "ignoring an invalid instance");
+    match notice {
+        Notice::Invalid { key, why } => tracing::warn!(key = %key.escape_ascii(), why, "ignoring an invalid instance"),
+        Notice::Vanished(service) => {
+            tracing::warn!(service, "the store was replaced and has no instances; keeping the last ones");
+        }
+        // `Freshness` logs the outages.
+        Notice::Unreachable(_) | Notice::Reachable => {}
     }
 }
 

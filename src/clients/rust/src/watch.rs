@@ -1,7 +1,6 @@
 //! Watches as streams of whole revisions.
 
 use crate::internal::follow::{FollowPlan, Follower, Step};
-use crate::internal::freshness::Freshness;
 use crate::internal::http::WatchEvent;
 use crate::{Error, Result, Tenure};
 use futures_util::future::BoxFuture;
@@ -90,13 +89,7 @@ pub struct WatchBuilder {
 
 impl WatchBuilder {
     fn new(tenure: &Tenure, parameter: &'static str, target: &[u8]) -> Self {
-        let plan = FollowPlan {
-            parameter,
-            targets: vec![target.to_vec()],
-            initial: false,
-            after: None,
-            freshness: Freshness::default(),
-        };
+        let plan = FollowPlan { parameter, target: target.to_vec(), initial: false, after: None };
         Self { tenure: tenure.clone(), plan }
     }
 

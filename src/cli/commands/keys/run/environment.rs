@@ -5,7 +5,6 @@
 
 use super::reserved::find_effect;
 use crate::client::Entry;
-use crate::commands::map_diff::diff_maps;
 use crate::exit::CliError;
 use crate::formats::indexed::{SpringVariables, is_variable_key, list_properties, to_property_name, to_uniform_name};
 use crate::formats::render::{NamedValue, advise_on_numbered_keys};
@@ -96,8 +95,9 @@ impl Environment {
 
     /// Names the variables that differ. Values are left out, because they may be secrets.
     pub(super) fn describe_changes(&self, other: &Self) -> String {
-        let differences = diff_maps(&self.variables, &other.variables);
-        let changed: BTreeSet<&str> = differences.iter().map(|difference| difference.key.as_str()).collect();
+        let names = self.variables.keys().chain(other.variables.keys()).map(String::as_str);
+        let changed: BTreeSet<_> =
+            names.filter(|name| self.variables.get(*name) != other.variables.get(*name)).collect();
         let named = changed.iter().copied().take(CHANGES_NAMED_MAX).collect::<Vec<_>>().join(", ");
         match changed.len().saturating_sub(CHANGES_NAMED_MAX) {
             0 => named,

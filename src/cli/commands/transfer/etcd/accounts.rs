@@ -206,7 +206,7 @@ impl AccountCopier {
         if !self.created_roles.contains(name) {
             return told(if had == wanted { Outcome::Kept } else { Outcome::Differs });
         }
-        for Difference { kind, value, .. } in diff_maps(&had, &wanted) {
+        for Difference { kind, value } in diff_maps(&had, &wanted) {
             if kind == ChangeKind::Removed {
                 clusters.target.call_or_fail(async |etcd| etcd.revoke_permission(name, value.clone()).await).await?;
             } else {

@@ -36,11 +36,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(crate) struct FollowPlan {
     /// `key` or `prefix`.
     pub(crate) parameter: &'static str,
-    /// The keys or prefixes. There is at least one.
-    pub(crate) targets: Vec<Vec<u8>>,
+    pub(crate) target: Vec<u8>,
     pub(crate) initial: bool,
     pub(crate) after: Option<i64>,
-    pub(crate) freshness: Freshness,
 }
 
 /// The cluster's revision. It covers every write that was acknowledged before `sent`.
@@ -163,14 +161,6 @@ impl Follower {
         self.watch.allow_masked();
     }
 
-    /// Follows keys, and waits for as long as it takes to reach the cluster.
-    pub(crate) fn from_plan(client: Client, plan: FollowPlan) -> Self {
-        let request = Request::new(Method::Get, "/v1/watch").flag("initial", plan.initial);
-        let request = plan.targets.iter().fold(request, |request, key| request.append_param(plan.parameter, key));
-        let target = plan.targets.first().map_or(&[][..], Vec::as_slice);
-        Self::from_request(client, request, target, plan.after).be_patient(plan.freshness)
-    }
-
     /// Waits for as long as it takes to reach the cluster, instead of failing the first step.
     pub(crate) fn be_patient(self, freshness: Freshness) -> Self {
         Self { is_patient: true, freshness, ..self }
@@ -178,7 +168,10 @@ impl Follower {
 
     /// Returns once the stream is open, or fails after `timeout`.
     pub(crate) async fn open(client: Client, plan: FollowPlan, timeout: Duration) -> Result<Self, Error> {
-        let mut follower = Self::from_plan(client, plan);
+        let request = Request::new(Method::Get, "/v1/watch").flag("initial", plan.initial);
+        let request = request.with(plan.parameter, &plan.target);
+        let mut follower =
+            Self::from_request(client, request, &plan.target, plan.after).be_patient(Freshness::default());
         let opened = follower.connect(Patience::for_timeout(timeout)).await;
         if let Some(error) = opened.as_ref().err().filter(|error| error.is_transient()) {
             follower.freshness.record_attempt(Some(error));

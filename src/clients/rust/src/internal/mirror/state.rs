@@ -105,6 +105,11 @@ impl State {
         select(&self.entries, target).map(|(key, entry)| (&key[..], &**entry))
     }
 
+    #[must_use]
+    pub fn find(&self, key: &[u8]) -> Option<&Entry> {
+        self.entries.get(key).map(|entry| &**entry)
+    }
+
     pub fn list_all(&self) -> impl Iterator<Item = (&[u8], &Entry)> {
         self.entries.iter().map(|(key, entry)| (&key[..], &**entry))
     }

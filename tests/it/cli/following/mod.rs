@@ -1,5 +1,7 @@
 //! Commands that follow or download, when the store is replaced or restored, or a member hangs or has no leader.
 
+mod bad_days;
+
 use super::Shell;
 use super::watch::start_proxy;
 use crate::support::{Node, eventually};
