@@ -3,11 +3,11 @@
 //! It uses only what mimalloc reads from the environment and does by itself, because calling it would take unsafe code.
 //! `.cargo/config.toml` has the settings that are compiled in. This module must not know what the memory is used for.
 
-use crate::exit::CliError;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
+use tenure_shell::exit::CliError;
 use tenure_telemetry::memory::has_tight_address_limit;
 
 /// These make mimalloc and the C library map only the memory that they use. By default they reserve more than a GiB.

@@ -5,15 +5,16 @@ use crate::args::{
     SnapshotRestore,
 };
 use crate::commands::keys::copy::Action;
-use crate::exit::CliError;
-use crate::output::Printer;
-use crate::output::{errors, hints};
-use crate::runtime::block_on;
-use crate::session::precedence;
-use crate::session::{Session, print_warning};
-use crate::{args, bench, commands, completion, exit, init, server_flags, temp_dir, warden};
+use crate::{args, bench, commands, init, server_flags};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
+use tenure_shell::exit::CliError;
+use tenure_shell::output::Printer;
+use tenure_shell::output::{errors, hints};
+use tenure_shell::runtime::block_on;
+use tenure_shell::session::precedence;
+use tenure_shell::session::{Session, print_warning};
+use tenure_shell::{completion, exit, temp_dir, warden};
 use tenure_telemetry::stderr;
 
 /// Parses the process's arguments, runs the command and returns its exit code.
@@ -55,6 +56,7 @@ pub fn run() -> ExitCode {
         return reporter.print_error(&error);
     }
     args::list_after_client_options(&mut cli.command, &definition, &matches);
+    tenure_shell::session::destination::set_command_names(<Command as clap::Subcommand>::has_subcommand);
     hints::set_command_options(args::list_command_options(&definition, &matches));
     cli.apply_precedence_rules(&matches);
     if let Command::Put(put) = &mut cli.command {
@@ -143,13 +145,13 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Secret(command) => {
             Box::pin(commands::configuration::rules::run_secret_command(&mut session, &command)).await
         }
-        Command::Render(render) => Box::pin(commands::templates::render(&mut session, &render)).await,
+        Command::Render(render) => Box::pin(tenure_agent::render(&mut session, &render)).await,
         Command::Del(del) => commands::keys::write::del(&mut session, &del).await,
         Command::Cp(cp) => Box::pin(commands::keys::copy::copy_or_move(&mut session, &cp, Action::Copy)).await,
         Command::Mv(mv) => Box::pin(commands::keys::copy::copy_or_move(&mut session, &mv, Action::Move)).await,
-        Command::Run(run) => Box::pin(commands::keys::run::run(&mut session, &run)).await,
+        Command::Run(run) => Box::pin(tenure_agent::run(&mut session, &run)).await,
         Command::Incr(incr) => commands::keys::write::incr(&mut session, &incr).await,
-        Command::Watch(watch) => Box::pin(commands::keys::watch::watch(&mut session, &watch)).await,
+        Command::Watch(watch) => Box::pin(tenure_agent::watch(&mut session, &watch)).await,
         Command::Ttl(ttl) => commands::coordination::lease::run_ttl_command(&mut session, &ttl).await,
         Command::Lease(lease) => commands::coordination::lease::run_lease_command(&mut session, &lease).await,
         Command::Lock(lock) => Box::pin(commands::coordination::claims::run_lock(&mut session, lock)).await,
@@ -169,10 +171,10 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Status(status) => commands::cluster::status::show_status(&mut session, &status).await,
         Command::Doctor(doctor) => commands::cluster::doctor::doctor(&mut session, &doctor).await,
         Command::Top(top) => commands::cluster::top::top(&mut session, &top).await,
-        Command::Register(register) => Box::pin(commands::services::register::register(&mut session, &register)).await,
-        Command::Maintenance(args) => commands::services::maintenance::change_maintenance(&mut session, &args).await,
-        Command::Discover(discover) => Box::pin(commands::services::discover::discover(&mut session, &discover)).await,
-        Command::Dns(dns) => Box::pin(commands::services::dns::serve_dns(&mut session, &dns)).await,
+        Command::Register(register) => Box::pin(tenure_agent::register(&mut session, &register)).await,
+        Command::Maintenance(args) => tenure_agent::change_maintenance(&mut session, &args).await,
+        Command::Discover(discover) => Box::pin(tenure_agent::discover(&mut session, &discover)).await,
+        Command::Dns(dns) => Box::pin(tenure_agent::serve_dns(&mut session, &dns)).await,
         Command::Health => commands::cluster::status::check_health(&mut session).await,
         Command::Member(command) => commands::cluster::member::run_member_command(&mut session, &command).await,
         Command::Leader(leader) => {

@@ -1,4 +1,5 @@
-//! The `tenure` program: `tenure serve` and the client commands. `dispatch` is where a run starts.
+//! The `tenure` program: `tenure serve`, and the client commands that `tenure-agent` does not have. `dispatch` is where
+//! a run starts.
 //!
 //! Invariants: data goes to stdout, everything else to stderr. Every outcome has the exit code that `exit` lists. Keys
 //! in arguments are taken byte for byte. A client command is a `client::Request` that is either sent or printed as a
@@ -10,18 +11,8 @@ mod args;
 mod bench;
 pub mod client;
 mod commands;
-mod completion;
 mod dispatch;
-mod exit;
-mod formats;
 mod init;
-mod output;
-mod parse_time;
-mod runtime;
 mod server_flags;
-mod session;
-mod signals;
-mod temp_dir;
-mod warden;
 
 pub use dispatch::run;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use tenure_node::config::{Config, ConfigError, KEYS, Layers, env_name, etcd_flags};
+use tenure_shell::exit::CliError;
 
 const CONFIG: &str = "config";
 /// A hidden flag that `dev` passes to its members.
@@ -60,6 +61,10 @@ pub(crate) struct ServerFlags {
     values: BTreeMap<String, String>,
     /// The id of the parent process that this one must exit with.
     parent_pid: Option<u32>,
+}
+
+pub(crate) fn to_cli_error(error: ConfigError) -> CliError {
+    CliError::Config(error.to_string())
 }
 
 impl ServerFlags {

@@ -1,18 +1,18 @@
-//! The readers of `src/cli/formats`, with the checks that the `env` and `properties` targets share.
+//! The readers of `src/support/shell/formats`, with the checks that the `env` and `properties` targets share.
 
 #![expect(dead_code, reason = "each target calls only one reader")]
 
-#[path = "../../src/cli/formats/converted.rs"]
+#[path = "../../src/support/shell/formats/converted.rs"]
 mod converted;
-#[path = "../../src/cli/formats/documents.rs"]
+#[path = "../../src/support/shell/formats/documents.rs"]
 mod documents;
-#[path = "../../src/cli/formats/env.rs"]
+#[path = "../../src/support/shell/formats/env.rs"]
 mod env;
-#[path = "../../src/cli/formats/line_numbers.rs"]
+#[path = "../../src/support/shell/formats/line_numbers.rs"]
 mod line_numbers;
-#[path = "../../src/cli/formats/profiles.rs"]
+#[path = "../../src/support/shell/formats/profiles.rs"]
 mod profiles;
-#[path = "../../src/cli/formats/properties.rs"]
+#[path = "../../src/support/shell/formats/properties.rs"]
 mod properties;
 
 use converted::{Converted, Pair};

@@ -34,13 +34,23 @@ const PARTS: &[(&str, &[&str])] = &[
 /// Libraries that only one part of their crate may use, each with the path prefixes of that part.
 const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("sled", &["src/server/storage/sled.rs"]),
-    ("tonic", &["src/server/api/etcd/", "src/server/peer/", "src/cli/client/"]),
+    (
+        "tonic",
+        &[
+            "src/server/api/etcd/",
+            "src/server/peer/",
+            "src/cli/client/",
+            "src/support/shell/client/",
+            "src/agent/health_probe/",
+        ],
+    ),
     ("prost", &["src/server/api/etcd/", "src/cli/client/etcd/"]),
     ("rustls", &["src/server/net/tls/", "src/support/dial/"]),
     (
         "reqwest",
         &[
             "src/cli/client/",
+            "src/support/shell/client/",
             "src/clients/rust/src/internal/http/",
             "src/cli/bench",
             "src/server/node/tasks/jwt_keys.rs",
@@ -48,9 +58,9 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
         ],
     ),
     ("jsonwebtoken", &["src/server/service/auth/jwt/"]),
-    ("signal_hook", &["src/cli/signals.rs"]),
-    ("hickory_proto", &["src/cli/commands/services/dns/"]),
-    ("minijinja", &["src/cli/commands/templates/jinja/"]),
+    ("signal_hook", &["src/support/shell/signals.rs"]),
+    ("hickory_proto", &["src/agent/services/dns/"]),
+    ("minijinja", &["src/agent/templates/jinja/"]),
     ("postcard", &["src/server/model/codec.rs"]),
     ("argon2", &["src/server/service/auth/"]),
     ("object_store", &["src/server/backup/location"]),
@@ -365,7 +375,8 @@ fn find_imported_modules(code: &str, path_in_crate: &str) -> Vec<(usize, String)
 fn check_client_is_independent_of_commands(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in sources {
-        let Some(path) = source.path.strip_prefix("src/cli/").filter(|path| path.starts_with("client/")) else {
+        let path = ["src/cli/", "src/support/shell/"].iter().find_map(|root| source.path.strip_prefix(root));
+        let Some(path) = path.filter(|path| path.starts_with("client/")) else {
             continue;
         };
         for (at, module) in find_imported_modules(&source.code, path).iter().filter(|(_, module)| module != "client") {

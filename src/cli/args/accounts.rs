@@ -1,6 +1,6 @@
 //! The arguments of the commands for users, roles, tokens and logins.
 
-use super::shared::Secret;
+use super::Secret;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;

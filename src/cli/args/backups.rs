@@ -1,10 +1,10 @@
 //! The arguments of `snapshot`, `backup`, `restore` and `recover`.
 
-use super::shared::{RawBytes, raw_bytes_parser};
-use crate::parse_time::RevisionOrTime;
+use super::{RawBytes, raw_bytes_parser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use tenure_model::limits::REVISION_JUMP_MAX;
+use tenure_shell::parse_time::RevisionOrTime;
 
 /// Where the backups are, and what opens them.
 #[derive(Debug, Args)]

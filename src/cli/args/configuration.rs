@@ -1,14 +1,14 @@
 //! The arguments of `apply`, `undo`, `schema` and `secret`.
 
-use super::shared::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, SecretsChoice, raw_bytes_parser};
-use crate::completion::key_completer;
-use crate::formats::{Documents, Form, parse_encoding};
-use crate::session::fence::Fence;
+use super::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, SecretsChoice, raw_bytes_parser};
 use clap::{ArgGroup, ArgMatches, Args, Subcommand, ValueEnum};
 use encoding_rs::Encoding;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use tenure_model::KeyPattern;
+use tenure_shell::completion::key_completer;
+use tenure_shell::formats::{Documents, Form, parse_encoding};
+use tenure_shell::session::fence::Fence;
 
 const APPLY_HELP: &str = "\
 Keys that differ from the sources are written, and keys that the sources lack are deleted, all at one revision or not \

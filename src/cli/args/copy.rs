@@ -1,9 +1,9 @@
 //! The arguments of `cp` and `mv`.
 
-use super::shared::{RawBytes, Trial, raw_bytes_parser};
-use crate::completion::key_completer;
-use crate::session::fence::Fence;
+use super::{RawBytes, Trial, raw_bytes_parser};
 use clap::Args;
+use tenure_shell::completion::key_completer;
+use tenure_shell::session::fence::Fence;
 
 const COPY_HELP: &str = "\
 All keys are written at one revision, or none are. That works for up to 8 MiB, and 10,000 keys for cp or 5,000 for mv. \

@@ -9,9 +9,9 @@
 
 use super::CLIENT_OPTIONS;
 use super::claims::CLAIM_COMMANDS;
-use crate::exit::CliError;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
+use tenure_shell::exit::CliError;
 
 /// Stands for the options of all client commands, except those that also format errors.
 const ALL_CLIENT_OPTIONS: &str = "client options";

@@ -1,9 +1,6 @@
 //! The arguments of the commands that read and write keys.
 
-use super::shared::{Exclusions, IncludeSecrets, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
-use crate::completion::key_completer;
-use crate::formats::manifest::parse_object_name;
-use crate::session::fence::Fence;
+use super::{Exclusions, IncludeSecrets, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _, ValueParser};
 use std::ffi::OsString;
@@ -11,6 +8,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tenure_env::parse_duration;
 use tenure_model::KeyPattern;
+use tenure_shell::completion::key_completer;
+use tenure_shell::formats::manifest::parse_object_name;
+use tenure_shell::session::fence::Fence;
 
 /// A key, or with `--prefix` everything that begins with it. `--prefix P` and `P --prefix` are the same.
 #[derive(Debug, Args)]

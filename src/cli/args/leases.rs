@@ -1,13 +1,13 @@
 //! The arguments of `ttl` and `lease`.
 
-use super::shared::{RawBytes, Retry, Trial, raw_bytes_parser};
-use crate::completion::key_completer;
-use crate::session::fence::Fence;
+use super::{RawBytes, Retry, Trial, raw_bytes_parser};
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
 use std::time::Duration;
 use tenure_env::parse_duration;
+use tenure_shell::completion::key_completer;
+use tenure_shell::session::fence::Fence;
 
 #[derive(Debug, Args)]
 pub(crate) struct Ttl {

@@ -10,19 +10,15 @@ mod claims;
 mod cluster;
 mod configuration;
 mod copy;
-mod delivery;
-mod global;
 mod ineffective;
 mod keys;
 mod leases;
 mod overview;
 mod past;
-mod services;
 mod shared;
 mod transfer;
 mod usage;
 mod verbs;
-mod watch;
 
 pub(crate) use accounts::*;
 pub(crate) use backups::*;
@@ -32,17 +28,15 @@ pub(crate) use claims::*;
 pub(crate) use cluster::*;
 pub(crate) use configuration::*;
 pub(crate) use copy::*;
-pub(crate) use delivery::*;
-pub(crate) use global::*;
 pub(crate) use ineffective::*;
 pub(crate) use keys::*;
 pub(crate) use leases::*;
 pub(crate) use past::*;
-pub(crate) use services::*;
 pub(crate) use shared::*;
+pub(crate) use tenure_agent::args::*;
+pub(crate) use tenure_shell::args::*;
 pub(crate) use transfer::*;
 pub(crate) use usage::*;
-pub(crate) use watch::*;
 
 use super::server_flags::ServerFlags;
 use clap::parser::ValueSource;
@@ -350,8 +344,8 @@ pub(crate) struct Man {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::Mode;
     use rustix::process::Signal;
+    use tenure_shell::output::Mode;
 
     fn parse_args(args: &[&str]) -> Result<Cli, clap::Error> {
         Cli::try_parse_from([&["tenure"], args].concat())

@@ -1,10 +1,10 @@
 //! The arguments of the commands that show and undo changes.
 
-use super::shared::{Exclusions, RawBytes, Retry, Reveal, SecretsChoice, raw_bytes_parser};
-use crate::completion::key_completer;
-use crate::parse_time::RevisionOrTime;
-use crate::session::fence::Fence;
+use super::{Exclusions, RawBytes, Retry, Reveal, SecretsChoice, raw_bytes_parser};
 use clap::Args;
+use tenure_shell::completion::key_completer;
+use tenure_shell::parse_time::RevisionOrTime;
+use tenure_shell::session::fence::Fence;
 
 /// A key, or with a slash at its end everything below it; or any other prefix.
 #[derive(Debug, Args)]

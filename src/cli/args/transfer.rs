@@ -1,11 +1,11 @@
 //! The arguments of `export` and `import`.
 
 use super::SourceFormat;
-use super::shared::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
-use crate::completion::key_completer;
-use crate::session::fence::Fence;
+use super::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
+use tenure_shell::completion::key_completer;
+use tenure_shell::session::fence::Fence;
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {

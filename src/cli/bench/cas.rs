@@ -11,14 +11,14 @@ use super::{cost, grpc, transport};
 use crate::args::BenchCas;
 use crate::client::Entry;
 use crate::client::etcd::{Etcd, SwapOutcome};
-use crate::exit::CliError;
-use crate::session::Session;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde::Deserialize;
 use serde_json::json;
 use std::io;
 use tenure_env::Clock as _;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::Session;
 
 enum SwapClient {
     Rest(AuthConnection),

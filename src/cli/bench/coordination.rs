@@ -9,13 +9,13 @@ use super::keys::{FILL_TXN_KEYS, REPLAY_KEYS};
 use super::tally::LatencyRecorder;
 use crate::args::{BenchLease, BenchLock, BenchReplay};
 use crate::client::{Client, Credentials, Endpoint};
-use crate::exit::CliError;
-use crate::session::{Session, print_note};
 use futures_util::future::{join_all, try_join_all};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tenure_env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
+use tenure_shell::exit::CliError;
+use tenure_shell::session::{Session, print_note};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Interval for polling whether the leases have expired.

@@ -1,8 +1,8 @@
 //! The resource use of a run: the members' CPU time and memory, from their metrics, and our own CPU time.
 
 use crate::client::{Client, Endpoint, Method, Request};
-use crate::session::print_note;
 use futures_util::future::join_all;
+use tenure_shell::session::print_note;
 use tenure_telemetry::build_info::{INSTALL_COMMAND, IS_OPTIMISED, UNOPTIMISED_LABEL};
 
 /// Ticks per second of `/proc/…/stat`: Linux fixes it at 100 for user space.

@@ -7,14 +7,14 @@ use super::tally::LatencyRecorder;
 use super::transport;
 use crate::args::{BenchLease, BenchLock, BenchReplay};
 use crate::client::etcd::{Etcd, EtcdError, KeepAliveStream, RangeQuery, range_end};
-use crate::exit::CliError;
-use crate::session::Session;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tenure_env::{Clock as _, Entropy as _, SystemEntropy};
 use tenure_model::KeyRange;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::Session;
 
 const LEASE_TTL_S: i64 = 600;
 

@@ -3,11 +3,11 @@
 //! It understands the responses that a member sends (with a content length, or chunked) and rejects all others.
 
 use crate::client::{Credentials, Endpoint};
-use crate::exit::CliError;
 use std::fmt::Display;
 use std::io;
 use std::ops::Range;
 use tenure_model::namespace::NAMESPACE_HEADER;
+use tenure_shell::exit::CliError;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const HEAD_BYTES_MAX: usize = 64 << 10;

@@ -1,10 +1,10 @@
 //! Chooses the key and the value for each benchmark operation.
 
-use crate::exit::CliError;
 use bytes::Bytes;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tenure_model::KeyRange;
+use tenure_shell::exit::CliError;
 
 /// Number of keys per request while the key space is being filled.
 pub(super) const FILL_TXN_KEYS: u64 = 128;

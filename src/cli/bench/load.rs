@@ -8,8 +8,6 @@ use super::transport::{self, Api, ClientConnection, ConnectionPlan, RequestFailu
 use crate::args::{BenchLoad, BenchLoop, KeyOrder};
 use crate::client::etcd::Etcd;
 use crate::client::{Client, Credentials, Endpoint};
-use crate::exit::CliError;
-use crate::session::print_note;
 use futures_util::future::join_all;
 use hdrhistogram::Histogram;
 use indicatif::ProgressBar;
@@ -20,6 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tenure_env::{Clock, SystemClock, TaskSet};
+use tenure_shell::exit::CliError;
+use tenure_shell::session::print_note;
 
 const RECONNECT_AFTER: Duration = Duration::from_millis(50);
 const PROGRESS_EVERY: Duration = Duration::from_millis(250);

@@ -21,9 +21,6 @@ mod transport;
 mod watch;
 
 use super::args::{Bench, BenchCommand, BenchLoop};
-use super::exit::{CliError, DENIED};
-use super::output::Mode;
-use super::session::Session;
 use crate::client::{Client, Error, Method, Request};
 use futures_util::future::join_all;
 use keys::FILL_TXN_KEYS;
@@ -31,6 +28,9 @@ use load::{Phase, Plan, StopCondition, Workload};
 use report::Report;
 use std::time::Duration;
 use tenure_env::{Entropy as _, SystemEntropy};
+use tenure_shell::exit::{CliError, DENIED};
+use tenure_shell::output::Mode;
+use tenure_shell::session::Session;
 use transport::ConnectionPlan;
 
 const WARM_UP_DEFAULT: Duration = Duration::from_secs(1);

@@ -5,10 +5,10 @@ use super::load::{PhaseResults, Workload};
 use super::tally::{format_cost, format_latency, per_second};
 use super::transport::ConnectionPlan;
 use crate::args::BenchLoop;
-use crate::exit::CliError;
-use crate::output::Printer;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use tenure_shell::exit::CliError;
+use tenure_shell::output::Printer;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Report {

@@ -5,11 +5,11 @@
 //! This module must not know what is measured.
 
 use crate::client::{Method, Request};
-use crate::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE};
-use crate::session::{Session, print_warning};
-use crate::signals::{Signals, signal_exit_code};
 use serde_json::json;
 use tenure_env::{Entropy as _, SystemEntropy};
+use tenure_shell::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE};
+use tenure_shell::session::{Session, print_warning};
+use tenure_shell::signals::{Signals, signal_exit_code};
 
 const NAMESPACES: &str = "/v1/namespaces";
 

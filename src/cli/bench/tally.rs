@@ -1,15 +1,15 @@
 //! Counts and prints benchmark results. It must not know which protocol the benchmarks speak.
 
 use super::cost::ResourceUsage;
-use crate::exit::CliError;
-use crate::output::Mode;
-use crate::session::Session;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tenure_env::{Clock as _, SystemClock};
+use tenure_shell::exit::CliError;
+use tenure_shell::output::Mode;
+use tenure_shell::session::Session;
 
 /// The upper bound of the histogram. It is longer than any deadline of the server.
 pub(super) const LATENCY_US_MAX: u64 = 120_000_000;

@@ -1,9 +1,9 @@
 //! Commands that describe the program: version, completion scripts, manual pages and the OpenAPI document.
 
 use crate::args::{Cli, Completion, Man};
-use crate::exit::CliError;
-use crate::output::{Mode, Printer};
 use serde_json::json;
+use tenure_shell::exit::CliError;
+use tenure_shell::output::{Mode, Printer};
 
 const OPENAPI: &str = include_str!("../../../openapi.yaml");
 
@@ -23,7 +23,7 @@ pub(crate) fn print_openapi(out: &mut Printer) -> Result<(), CliError> {
 }
 
 pub(crate) fn print_completion_script(args: &Completion, out: &mut Printer) -> Result<(), CliError> {
-    out.write_raw(&crate::completion::registration_script(args.shell)?)?;
+    out.write_raw(&tenure_shell::completion::registration_script(args.shell)?)?;
     out.flush()
 }
 

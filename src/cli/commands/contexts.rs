@@ -3,22 +3,22 @@
 //! Invariants: an edit keeps the file's comments and layout, and is atomic. Concurrent edits take turns. No password or
 //! token is saved or shown.
 
-use super::transfer::export::{AtomicFile, follow_links};
 use crate::args::{ContextCommand, ContextSet, Global};
 use crate::client::Endpoint;
-use crate::exit::CliError;
-use crate::output::{Mode, Printer};
-use crate::session::context::{self, Context, ContextFile};
-use crate::session::credentials::user_name_part;
-use crate::session::destination::make_absolute;
-use crate::session::precedence::strip_endpoints;
-use crate::session::print_note;
 use serde_json::{Value, json};
 use std::path::Path;
 use tenure_model::limits::TIMEOUT_MAX_MS;
 use tenure_model::namespace::{DEFAULT_NAME, check_name};
 use tenure_model::quote;
 use tenure_net::tls::ClientFiles;
+use tenure_shell::atomic_file::{AtomicFile, follow_links};
+use tenure_shell::exit::CliError;
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::context::{self, Context, ContextFile};
+use tenure_shell::session::credentials::user_name_part;
+use tenure_shell::session::destination::make_absolute;
+use tenure_shell::session::precedence::strip_endpoints;
+use tenure_shell::session::print_note;
 use toml_edit::{Array, DocumentMut, Item, Table};
 
 /// The variables that take precedence over the current context.
@@ -141,7 +141,7 @@ fn describe_context(name: &str, context: &Context) -> Value {
 fn format_setting(value: &Value) -> String {
     match value {
         Value::Array(items) => items.iter().map(format_setting).collect::<Vec<_>>().join(","),
-        other => super::listing::format_cell(other),
+        other => tenure_shell::listing::format_cell(other),
     }
 }
 

@@ -5,8 +5,8 @@
 use super::keys::write::format_key_count;
 use crate::args::Exclusions;
 use crate::client::Entry;
-use crate::exit::CliError;
 use tenure_model::KeyPattern;
+use tenure_shell::exit::CliError;
 
 /// It is safer to exclude too much, so a name counts as a key and as a folder, both as it is and below the prefix.
 fn expand(typed: &str, prefix: &[u8]) -> Vec<String> {

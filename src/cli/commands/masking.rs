@@ -6,20 +6,19 @@
 
 use crate::args::{RawBytes, Reveal};
 use crate::client::{Entry, Error, Method, Problem, Request, quote};
-use crate::exit::CliError;
-use crate::output::{Printer, escape_bytes};
-use crate::session::Session;
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use tenure_messages::data::SchemaList;
 use tenure_model::key::rules::SECRET_PREFIX;
+use tenure_shell::exit::CliError;
+pub(super) use tenure_shell::output::MASK;
+use tenure_shell::output::{Printer, escape_bytes};
+use tenure_shell::session::Session;
 
-pub(super) const MASK: &str = "(secret)";
 /// Follows the name of a key.
 pub(super) const SKIPPED_SECRET: &str = "is skipped because it is secret; --include-secrets includes it";
 pub(super) const CHOICE_NEEDED: &str = "note: without --dry-run, you need --include-secrets or --skip-secrets";
 const TENURE_SECRETS: &str = "Tenure-Secrets";
-const HIDDEN_VALUE_BYTES_MIN: usize = 4;
 const REQUESTS_AT_ONCE: usize = 16;
 
 /// Asks the member to leave secret values out.
@@ -124,16 +123,6 @@ pub(super) fn explain_refused_mark(error: CliError) -> CliError {
         Some(hint) => error.with_hint(hint),
         None => error,
     }
-}
-
-/// Takes the values of secret keys out of an error that another library has worded.
-pub(super) fn hide_values(error: CliError, values: &[String]) -> CliError {
-    // Replacing a very short value would garble the message, and reveal the value by the gaps.
-    let values = values.iter().map(|value| value.trim()).filter(|value| value.len() >= HIDDEN_VALUE_BYTES_MIN);
-    let message = values.fold(error.message(), |message, value| {
-        message.replace(value, MASK).replace(&value.escape_debug().to_string(), MASK)
-    });
-    if message == error.message() { error } else { CliError::new(error.exit_code(), message) }
 }
 
 /// Masks both sides of an item of a diff or a plan, as a member would.

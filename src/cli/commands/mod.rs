@@ -9,21 +9,15 @@ pub(super) mod contexts;
 pub(crate) mod coordination;
 pub(super) mod dev;
 mod exclusions;
-mod folders;
-mod health_probe;
 pub(crate) mod history;
 pub(crate) mod keys;
-mod listing;
 mod map_diff;
 mod masking;
-mod rolling;
 pub(super) mod serve;
-pub(crate) mod services;
-pub(crate) mod templates;
 pub(crate) mod transfer;
 
 use super::args::Target;
-use super::exit::CliError;
+use tenure_shell::exit::CliError;
 
 /// The key or prefix selected by `KEY`, `--prefix P` or `P --prefix`. `--all` selects the empty prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

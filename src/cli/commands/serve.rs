@@ -1,11 +1,12 @@
 //! `serve`: turns the settings into a checked configuration and runs the node.
 
 use crate::allocator;
-use crate::exit::CliError;
 use crate::server_flags::ServerFlags;
+use crate::server_flags::to_cli_error;
 use rustix::process::getppid;
 use std::sync::Arc;
 use tenure_node::config::Settings;
+use tenure_shell::exit::CliError;
 use tenure_telemetry::stderr;
 
 pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
@@ -15,7 +16,8 @@ pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
     allocator::prepare_for_member()?;
     stderr::start_queue();
     let read_settings = move || Settings::from_config(&flags.clone().into_config()?);
-    tenure_node::run(read_settings()?, Arc::new(read_settings)).map_err(|error| CliError::other(error.to_string()))
+    tenure_node::run(read_settings().map_err(to_cli_error)?, Arc::new(read_settings))
+        .map_err(|error| CliError::other(error.to_string()))
 }
 
 /// Asks the kernel to kill this process when its parent exits, even if the parent is killed.

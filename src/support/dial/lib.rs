@@ -18,6 +18,8 @@ mod explain;
 pub mod files;
 #[doc(hidden)]
 pub mod internal;
+#[cfg(feature = "program")]
+mod listed_url;
 mod trust;
 #[cfg(feature = "program")]
 mod wire;
@@ -30,6 +32,8 @@ pub use certificate_fields::{CertificateInfo, hash_public_key, key_hash, parse_c
 pub use client::{ClientFiles, ClientTls};
 pub use explain::{explain, find_rejection_reason, format_unix_seconds, is_plaintext_peer};
 pub use files::{read_certificates, read_certified_key, read_key, read_revocations};
+#[cfg(feature = "program")]
+pub use listed_url::check_listed_url;
 pub use trust::{TrustStore, check_key_size};
 #[cfg(feature = "program")]
 pub use wire::{DialTimeouts, Security, SetAckTimeout, TLS_HANDSHAKE_BYTE, Wire};

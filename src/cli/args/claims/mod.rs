@@ -5,11 +5,11 @@ mod subcommand_names;
 pub(crate) use subcommand_names::*;
 
 use super::{RawBytes, raw_bytes_parser};
-use crate::exit::HELD;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
 use std::time::Duration;
 use tenure_env::parse_duration;
+use tenure_shell::exit::HELD;
 
 const HOLD_HELP: &str = "\
 Your hold on NAME is called a claim. \

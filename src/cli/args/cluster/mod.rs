@@ -8,14 +8,14 @@ pub(crate) use autopilot::{AutopilotCommand, AutopilotSettings, MemberDrain};
 pub(crate) use groups::*;
 pub(crate) use namespaces::*;
 
-use crate::parse_time::RevisionOrTime;
 use crate::server_flags::ServerFlags;
-use crate::session::fence::Fence;
 use clap::builder::{TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_env::{parse_duration, parse_lifetime};
+use tenure_shell::parse_time::RevisionOrTime;
+use tenure_shell::session::fence::Fence;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

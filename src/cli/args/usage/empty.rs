@@ -5,9 +5,9 @@
 
 use super::nearest::find_option;
 use crate::args::ineffective::{TypedCommand, display_name, find_argument};
-use crate::exit::CliError;
 use clap::{Arg, ArgMatches, Command};
 use std::ffi::OsStr;
+use tenure_shell::exit::CliError;
 
 /// The ids of the arguments that are data. They select no target, identity or condition.
 const MAY_BE_EMPTY: [&str; 7] = ["value", "owner", "message", "reason", "separator", "command", "command_line"];

@@ -13,14 +13,14 @@ mod translate;
 pub(crate) use empty::refuse_empty_values;
 
 use super::{Cli, detach_env_vars, overview};
-use crate::exit::USAGE;
-use crate::output::escape_multiline;
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write as _;
+use tenure_shell::exit::USAGE;
+use tenure_shell::output::escape_multiline;
 
 const OTHER_TOOLS_TIP: &str = "if you come from etcd, Consul or ZooKeeper, see docs/coming-from.md";
 

@@ -19,7 +19,6 @@ macro_rules! client {
 
 mod accounts;
 mod changes;
-pub(super) mod dial;
 mod load;
 mod login;
 pub mod pb;
@@ -29,8 +28,8 @@ pub(crate) use load::{KeepAliveStream, RangeQuery, SwapOutcome};
 pub use login::Login;
 
 use super::Endpoint;
+use super::dial::Dialler;
 use bytes::Bytes;
-use dial::Dialler;
 use futures_util::stream;
 use login::AuthInterceptor;
 use pb::etcdserverpb as etcd;

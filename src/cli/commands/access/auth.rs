@@ -3,22 +3,22 @@
 use super::rules::describe_roles;
 use super::tokens::{json_request, resource_path, send_and_print, send_and_report};
 use crate::args::{Global, Login, ResetRoot};
+use crate::client::WHOAMI;
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
-use crate::exit::CliError;
-use crate::runtime::block_on;
-use crate::session::credentials::{self, find_configured_user, read_login, read_new_login};
-use crate::session::logins;
-use crate::session::{Session, print_note};
 use serde_json::json;
 use std::time::Duration;
 use tenure_env::SystemEntropy;
 use tenure_messages::access::{AuthStatus, Caller, LoginMethods, LoginToken, OidcSettings, User};
 use tenure_node::rescue;
 use tenure_service::auth::jwt::device::ProofKey;
+use tenure_shell::exit::CliError;
+use tenure_shell::runtime::block_on;
+use tenure_shell::session::credentials::{self, find_configured_user, read_login, read_new_login};
+use tenure_shell::session::logins;
+use tenure_shell::session::{Session, print_note};
 
 const AUTH: &str = "/v1/auth";
 const LOGIN: &str = "/v1/auth/login";
-pub(in crate::commands) const WHOAMI: &str = "/v1/auth/whoami";
 const ROOT: &str = "root";
 const PASSWORD_OPTIONS_HINT: &str = "--password-file FILE, or as NAME:PASSWORD";
 /// Lifetime of the login that `auth enable` creates for root.

@@ -6,10 +6,6 @@
 
 use crate::args::{CA_VALIDITY, CertCommand, CertIssue, CertRevoke, CertShow};
 use crate::client::quote;
-use crate::commands::transfer::export::follow_links;
-use crate::exit::{CONDITION_FAILED, CliError};
-use crate::output::{Mode, Printer};
-use crate::session::print_note;
 use serde_json::{Value, json};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -17,21 +13,19 @@ use std::time::Duration;
 use tenure_dial::internal::replace_file;
 use tenure_env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
 use tenure_net::tls::{
-    Authority, CLOCK_SKEW_ALLOWANCE, CertificateInfo, Holder, Issued, TlsError, Validity, format_unix_seconds,
-    parse_certificate, read_certificates,
+    Authority, CLOCK_SKEW_ALLOWANCE, CertificateInfo, Holder, Issued, Validity, format_unix_seconds, parse_certificate,
+    read_certificates,
 };
+use tenure_shell::atomic_file::follow_links;
+use tenure_shell::exit::{CONDITION_FAILED, CliError};
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::print_note;
 
 const WORLD_READABLE: u32 = 0o644;
 const OWNER_ONLY: u32 = 0o600;
 const DEFAULT_VALIDITY: Duration = Duration::from_secs(31_557_600);
 /// Validity of the CRL. It is regenerated on each revocation, and servers also accept an outdated one.
 const CRL_VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
-
-impl From<TlsError> for CliError {
-    fn from(error: TlsError) -> Self {
-        Self::other(error.to_string())
-    }
-}
 
 pub(crate) fn run(command: &CertCommand, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     match command {

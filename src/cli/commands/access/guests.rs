@@ -5,12 +5,12 @@ use super::rules::{describe_roles, format_field, format_names_field, format_perm
 use super::tokens::{resource_exists, send_and_print, try_fetch};
 use crate::args::{GuestCommand, GuestName, GuestSet, UserRemove};
 use crate::client::{Method, Request, quote};
-use crate::commands::listing::{fetch_and_print_list, join_cells};
-use crate::exit::CliError;
-use crate::session::{Session, print_note};
 use serde_json::json;
 use std::collections::BTreeMap;
 use tenure_messages::access::{Guest, Removal};
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::{fetch_and_print_list, join_cells};
+use tenure_shell::session::{Session, print_note};
 
 const GUESTS: &str = "/v1/guests";
 

@@ -3,9 +3,9 @@
 //! It must not send requests.
 
 use crate::client::quote;
-use crate::commands::listing::format_count;
-use crate::session::print_note;
 use tenure_messages::access::Holdings;
+use tenure_shell::listing::format_count;
+use tenure_shell::session::print_note;
 
 pub(super) fn describe_tokens(holdings: &Holdings) -> Vec<String> {
     holdings.tokens.iter().map(|token| format!("token {} ({})", token.name, token.id)).collect()

@@ -5,12 +5,12 @@
 
 use crate::args::Global;
 use crate::client::{Credentials, Endpoint, Method, Request, quote};
-use crate::exit::CliError;
-use crate::runtime::block_on;
-use crate::session::credentials::find_configured_user;
-use crate::session::logins::{self, SavedLogin};
-use crate::session::{Session, print_note};
 use tenure_messages::access::Logout;
+use tenure_shell::exit::CliError;
+use tenure_shell::runtime::block_on;
+use tenure_shell::session::credentials::find_configured_user;
+use tenure_shell::session::logins::{self, SavedLogin};
+use tenure_shell::session::{Session, print_note};
 
 const LOGOUT: &str = "/v1/auth/logout";
 

@@ -2,21 +2,21 @@
 //!
 //! It must not work out any right itself: the members answer.
 
-use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
 use super::rules::{describe_rule, format_field, format_names_field, format_permissions_field, parse_key_pattern};
 use super::tokens::{json_request, send_and_print, try_fetch};
 use super::users::user_request;
 use crate::args::{Action, Can};
+use crate::client::WHOAMI;
 use crate::client::{Method, Request};
-use crate::commands::listing::{format_cell, join_cells, send_and_print_list};
-use crate::exit::{CliError, DENIED, NOT_FOUND};
-use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
 use tenure_messages::access::{Caller, Grant, Guest, PermissionCheck, Rule, User};
+use tenure_shell::exit::{CliError, DENIED, NOT_FOUND};
+use tenure_shell::listing::{format_cell, join_cells, send_and_print_list};
+use tenure_shell::session::Session;
 
 const CHECK: &str = "/v1/auth/check";
 

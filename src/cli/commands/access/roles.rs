@@ -10,11 +10,11 @@ use super::rules::{
 use super::tokens::{ROLES, USERS, resource_exists, send_and_print, send_and_report, try_fetch, try_get};
 use crate::args::{RoleCommand, RoleReplace, RoleSet};
 use crate::client::{Kind, Method, Request, quote};
-use crate::commands::listing::fetch_and_print_list;
-use crate::exit::CliError;
-use crate::session::{Session, print_note};
 use serde_json::json;
 use tenure_messages::access::{LoginMethods, Role, Rule, UserList};
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::fetch_and_print_list;
+use tenure_shell::session::{Session, print_note};
 
 fn role_request(method: Method, name: &str) -> Request {
     Request::for_named_resource(method, ROLES, name, "")

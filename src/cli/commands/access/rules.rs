@@ -4,10 +4,10 @@
 
 use crate::args::RoleSet;
 use crate::client::quote;
-use crate::commands::listing::{format_cell, join_cells};
 use serde_json::{Value, json};
 use tenure_messages::access::Rule;
 use tenure_model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
+use tenure_shell::listing::{format_cell, join_cells};
 
 /// Parses a key pattern into a rule's field and value. `app/` and `app*` are prefixes, `*` is all keys, and anything
 /// else is a single key.

@@ -2,15 +2,15 @@
 
 use crate::args::{TokenAdd, TokenCommand};
 use crate::client::{Kind, Method, Request, encode_component, format_api_duration};
-use crate::commands::listing::{fetch_and_print_list, format_optional};
-use crate::exit::CliError;
-use crate::output::Mode;
-use crate::session::{Session, print_note, print_warning};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use tenure_dial::files::read_text_from;
 use tenure_messages::access::{NewToken, Role, Token};
 use tenure_service::auth::tokens::locate_token;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::{fetch_and_print_list, format_optional};
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note, print_warning};
 
 pub(super) const USERS: &str = "/v1/users";
 pub(super) const ROLES: &str = "/v1/roles";

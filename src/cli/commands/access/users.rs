@@ -3,20 +3,20 @@
 //! Invariants: a missing or empty argument removes nothing; a command that takes roles away says on standard error how
 //! to put them back; no output shows a password.
 
-use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
 use super::holdings::{describe_leases, describe_tokens, report_leases};
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
 use super::tokens::{USERS, json_request, send_and_print, send_and_report, try_fetch, warn_about_operator_role};
 use crate::args::{Passwd, UserAdd, UserCommand, UserPasswd, UserRemove, UserRoles};
+use crate::client::WHOAMI;
 use crate::client::{Kind, Method, Request, quote};
-use crate::commands::listing::{fetch_and_print_list, format_optional, join_cells};
-use crate::exit::CliError;
-use crate::session::credentials::{Login, ask_current_password, read_new_login};
-use crate::session::{Session, print_note};
 use serde_json::json;
 use std::path::Path;
 use tenure_messages::access::{Caller, Removal, User};
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::{fetch_and_print_list, format_optional, join_cells};
+use tenure_shell::session::credentials::{Login, ask_current_password, read_new_login};
+use tenure_shell::session::{Session, print_note};
 
 const EMPTY_PASSWORD: &str = "the new password is empty: nothing was changed";
 const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";

@@ -8,8 +8,6 @@ use crate::args::{RestoreTarget, parse_cluster_id};
 use crate::client::replies::Items;
 use crate::client::{Entry, Method, Request};
 use crate::commands::access::tokens::try_fetch;
-use crate::exit::{CONDITION_FAILED, CliError, OTHER};
-use crate::session::Session;
 use std::collections::BTreeMap;
 use tenure_messages::access::{AuthStatus, UserList};
 use tenure_messages::cluster::Status;
@@ -17,6 +15,8 @@ use tenure_messages::data::NamespaceList;
 use tenure_model::ROOT;
 use tenure_model::namespace::{CLUSTER_NAME, DEFAULT_NAME};
 use tenure_service::backup::consent::{self, Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
+use tenure_shell::exit::{CONDITION_FAILED, CliError, OTHER};
+use tenure_shell::session::Session;
 
 /// What `/v1/status` says about the cluster that is restored.
 #[derive(Debug, Clone)]

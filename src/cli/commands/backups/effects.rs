@@ -9,11 +9,6 @@ use super::scope::Scope;
 use crate::args::RestoreTarget;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_fetch;
-use crate::commands::keys::pages::Pager;
-use crate::commands::listing::format_count;
-use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
-use crate::output::Mode;
-use crate::session::{Session, print_note, print_warning};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::path::Path;
@@ -26,6 +21,11 @@ use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
 use tenure_service::backup::consent::{self as decision, Accounts, Approval, BackupFacts, Refusal};
 use tenure_service::backup::kept_rules::{self, Rules};
+use tenure_shell::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
+use tenure_shell::listing::format_count;
+use tenure_shell::output::Mode;
+use tenure_shell::pages::Pager;
+use tenure_shell::session::{Session, print_note, print_warning};
 use tokio::time::timeout;
 
 /// How long listing the namespaces may delay a restore.

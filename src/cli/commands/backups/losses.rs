@@ -1,13 +1,13 @@
 //! Names the values that disk damage has destroyed, and the writes that `recover` cannot vouch for because of that.
 
 use crate::client::{bytes_to_json_field, quote};
-use crate::commands::listing::format_count;
-use crate::session::print_warning;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use tenure_model::KeyRange;
 use tenure_node::restore::Source;
 use tenure_node::restore::{RecoveryOutcome, UncertainWrite};
+use tenure_shell::listing::format_count;
+use tenure_shell::session::print_warning;
 
 pub(super) fn warn_about_lost_values(source: &Source) {
     for (namespace, revision) in &source.cut_at_damage {

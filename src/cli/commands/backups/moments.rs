@@ -2,13 +2,13 @@
 
 use super::outcome::describe_time;
 use crate::client::{Method, Request};
-use crate::exit::CliError;
-use crate::output::units::format_duration_ms;
-use crate::session::{Session, print_note, print_warning};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use tenure_backup::rebuild::summary::{Ending, RestoreSummary, RestoredNamespace};
 use tenure_env::{Clock as _, SystemClock, format_timestamp};
+use tenure_shell::exit::CliError;
+use tenure_shell::output::units::format_duration_ms;
+use tenure_shell::session::{Session, print_note, print_warning};
 
 /// How much earlier than the others a group's backup may end without being behind. The newest writes are always on their
 /// way, and the groups' clocks differ.

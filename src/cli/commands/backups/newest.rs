@@ -11,13 +11,13 @@ use super::scope::Scope;
 use crate::args::Restore;
 use crate::client::replies::BackupStatus;
 use crate::commands::cluster::groups::fetch_groups;
-use crate::exit::CliError;
-use crate::session::{Session, print_note, print_warning};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tenure_backup::rebuild::summary::RestoreSummary;
 use tenure_env::{format_timestamp, parse_timestamp};
 use tenure_model::group::GROUP_0;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::{Session, print_note, print_warning};
 
 /// How long the writes from just before the command get to reach the backup. It is twice what they normally take.
 const UPLOAD_PAUSE: Duration = Duration::from_secs(2);

@@ -3,16 +3,16 @@
 use super::losses::{add_loss_fields, warn_about_lost_values};
 use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
-use crate::commands::listing::format_count;
-use crate::exit::CliError;
-use crate::output::{Mode, Printer};
-use crate::session::{print_note, print_warning};
 use serde_json::{Value, json};
 use tenure_env::{Clock as _, SystemClock, format_timestamp};
 use tenure_messages::cluster::{KeptRule, RuleChange, RuleKind};
 use tenure_node::KeyError;
 use tenure_node::recovery::restore::NamespaceAuth;
 use tenure_node::restore::{LeftOut, Outcome, RestoreError, Source};
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::{print_note, print_warning};
 
 const CLOCK_ERROR_MAX_MS: u64 = 60_000;
 const CLAIMS_ARE_BLOCKED: &str = "former holders may still run, so the new cluster grants no lock, semaphore or election \
@@ -157,7 +157,7 @@ pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
         RestoreError::PresentUnknown(_) => Some("add --with-accounts to take those of the restored moment"),
         RestoreError::BadSnapshot(_) | RestoreError::Identity(_) | RestoreError::Io(_) => None,
     };
-    CliError::Failed { message: error.to_string(), hint: hint.map(str::to_owned), code: crate::exit::OTHER }
+    CliError::Failed { message: error.to_string(), hint: hint.map(str::to_owned), code: tenure_shell::exit::OTHER }
 }
 
 pub(super) fn warn_about_missing_namespaces(names: &[String]) {

@@ -7,10 +7,6 @@ use super::snapshot::{commit_snapshot_file, create_snapshot_file};
 use crate::args::Recover;
 use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
-use crate::exit::{CliError, OTHER};
-use crate::output::{Mode, Printer};
-use crate::session::{print_note, print_warning};
-use crate::temp_dir::TempDir;
 use serde_json::json;
 use std::path::Path;
 use tenure_backup::scratch::ScratchFile;
@@ -18,6 +14,10 @@ use tenure_node::KeyFiles;
 use tenure_node::recover::{recover_group, recover_member};
 use tenure_node::recovery::left_out::LeftOutGroup;
 use tenure_node::restore::{Outcome, Plan, RestoreError, Source};
+use tenure_shell::exit::{CliError, OTHER};
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::{print_note, print_warning};
+use tenure_shell::temp_dir::TempDir;
 
 const COMPARE_SURVIVORS: &str = "if other members survived, run this command on each, and keep the result with the \
                                  highest term (if tied, the highest log index)";

@@ -13,13 +13,7 @@ use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_get;
 use crate::commands::keys::write::format_key_count;
-use crate::commands::listing::format_count;
 use crate::commands::masking::{CHOICE_NEEDED, SKIPPED_SECRET};
-use crate::exit::{CONDITION_FAILED, CliError};
-use crate::output::progress::Progress;
-use crate::output::{Mode, Printer, escape_bytes};
-use crate::session::{Session, print_note};
-use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -38,6 +32,12 @@ use tenure_node::backups::{Place, list_cluster_ids};
 use tenure_node::recovery::point_in_time::{self, PresentFrom};
 use tenure_node::restore::Outcome;
 use tenure_service::backup::consent::Refusal;
+use tenure_shell::exit::{CONDITION_FAILED, CliError};
+use tenure_shell::listing::format_count;
+use tenure_shell::output::progress::Progress;
+use tenure_shell::output::{Mode, Printer, escape_bytes};
+use tenure_shell::session::{Session, print_note};
+use tenure_shell::temp_dir::TempDir;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 

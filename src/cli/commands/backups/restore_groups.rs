@@ -12,16 +12,16 @@ use crate::args::RestoreTarget;
 use crate::client::{Answer, Method, Request};
 use crate::commands::access::tokens::try_get;
 use crate::commands::cluster::groups::fetch_groups;
-use crate::exit::{CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN, UNAVAILABLE};
-use crate::output::Mode;
-use crate::session::{Session, print_note};
-use crate::temp_dir::TempDir;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_messages::cluster::Restored;
 use tenure_node::restore_parts::SnapshotSplitter;
+use tenure_shell::exit::{CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN, UNAVAILABLE};
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note};
+use tenure_shell::temp_dir::TempDir;
 
 const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a restore begins, if moves keep interrupting it.

@@ -5,14 +5,9 @@
 
 use crate::args::Restore;
 use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
-use crate::commands::folders::reject_neighbours;
 use crate::commands::keys::copy::{build_item, with_bytes};
-use crate::commands::keys::pages::{DecodedEntry, Page};
+use crate::commands::keys::decoded_entry::DecodedEntry;
 use crate::commands::masking::{flag_secrets, missing_choice_error};
-use crate::exit::{CONDITION_FAILED, CliError};
-use crate::output::escape_bytes;
-use crate::session::fence::Fence;
-use crate::session::{Session, print_warning};
 use futures_util::{TryStreamExt as _, stream};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +17,12 @@ use tenure_model::KeyValue;
 use tenure_model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX, TXN_OPS_MAX};
 use tenure_node::recovery::point_in_time::BackupEntry;
 use tenure_service::planner::{Action, KeyState, Planner};
+use tenure_shell::exit::{CONDITION_FAILED, CliError};
+use tenure_shell::folders::reject_neighbours;
+use tenure_shell::output::escape_bytes;
+use tenure_shell::pages::Page;
+use tenure_shell::session::fence::Fence;
+use tenure_shell::session::{Session, print_warning};
 
 /// How many keys are looked up at once.
 const LOOKUPS_MAX: usize = 16;

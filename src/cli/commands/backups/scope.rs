@@ -3,14 +3,14 @@
 //! Invariant: no variable, context, token or address narrows it. This module must not know what a backup holds.
 
 use crate::args::{Command, Global, RestoreTarget, SnapshotCommand};
+use crate::client::WHOAMI;
 use crate::client::{Method, Request};
-use crate::commands::access::auth::WHOAMI;
-use crate::exit::CliError;
-use crate::session::{Session, context, print_note};
 use std::collections::BTreeMap;
 use tenure_messages::access::Caller;
 use tenure_messages::data::NamespaceList;
 use tenure_model::namespace::DEFAULT_NAME;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::{Session, context, print_note};
 
 #[derive(PartialEq, Eq)]
 pub(super) enum Scope {

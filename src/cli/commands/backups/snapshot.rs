@@ -9,14 +9,6 @@ use super::upload::build_restore_request;
 use crate::args::{Global, RestoreTarget, SnapshotInspect, SnapshotRestore, SnapshotSave};
 use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::format_key_count;
-use crate::commands::listing::format_count;
-use crate::commands::transfer::export::AtomicFile;
-use crate::exit::CliError;
-use crate::output::progress::Progress;
-use crate::output::units::format_size;
-use crate::output::{Mode, Printer};
-use crate::session::{Session, print_note, print_warning};
-use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::io::Write;
@@ -28,6 +20,14 @@ use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::config::parse;
 use tenure_node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
 use tenure_node::restore::{LeftOut, Outcome, Plan, restore_file};
+use tenure_shell::atomic_file::AtomicFile;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::progress::Progress;
+use tenure_shell::output::units::format_size;
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::{Session, print_note, print_warning};
+use tenure_shell::temp_dir::TempDir;
 
 const DIGEST_BYTES: usize = 32;
 const CONTENT_FIGURES: &str = "the file is encrypted. The size and sha256 that are shown are those of its content";
@@ -48,7 +48,7 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
         return Err(CliError::Failed {
             message: format!("{shown} already exists"),
             hint: Some("add --force to replace it once the new backup is complete".to_owned()),
-            code: crate::exit::OTHER,
+            code: tenure_shell::exit::OTHER,
         });
     }
     let namespace = require_typed_namespace(session).await?;

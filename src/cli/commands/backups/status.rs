@@ -5,11 +5,6 @@ use super::outcome::{describe_time, restore_error_to_cli};
 use crate::args::OwnBackups;
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
-use crate::commands::listing::format_count;
-use crate::exit::CliError;
-use crate::output::units::{format_duration_ms, format_size};
-use crate::output::{Mode, Printer};
-use crate::session::{Session, print_note, print_warning};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
@@ -17,6 +12,11 @@ use tenure_backup::survey::{ImageStatus, TimelineStatus, describe_location};
 use tenure_env::format_timestamp;
 use tenure_model::backup_periods::{Period, Restorable};
 use tenure_node::backups::Place;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::units::{format_duration_ms, format_size};
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::{Session, print_note, print_warning};
 
 /// How many namespaces of a group are named for people.
 const NAMES_SHOWN_MAX: usize = 5;

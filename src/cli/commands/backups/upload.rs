@@ -5,14 +5,14 @@ use super::outcome::describe_kept_rule;
 use crate::args::RestoreTarget;
 use crate::client::{Answer, Method, Request, Upload};
 use crate::commands::transfer::export::{ProgressReader, open_with_length};
-use crate::exit::CliError;
-use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use futures_util::stream;
 use std::io::Read as _;
 use std::path::Path;
 use tenure_backup::scratch::ScratchFile;
 use tenure_messages::cluster::Restored;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::{Session, print_note, print_warning};
 use tokio_util::io::StreamReader;
 
 const CHUNK_BYTES: usize = 256 << 10;

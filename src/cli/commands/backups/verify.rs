@@ -11,11 +11,6 @@ use super::status::{choose_location, open_location};
 use crate::args::OwnBackups;
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
-use crate::commands::listing::format_count;
-use crate::exit::{CliError, UNHEALTHY};
-use crate::output::Mode;
-use crate::session::{Session, print_note};
-use crate::temp_dir::TempDir;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_backup::rebuild::RestoreRequest;
@@ -29,6 +24,11 @@ use tenure_model::quote;
 use tenure_node::backups::Place;
 use tenure_node::recovery::contents::{Comparison, RebuiltState};
 use tenure_node::restore::RestoreError;
+use tenure_shell::exit::{CliError, UNHEALTHY};
+use tenure_shell::listing::format_count;
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note};
+use tenure_shell::temp_dir::TempDir;
 
 /// How often and how long to look whether the writes after the restored moment reach the backup.
 const CATCH_UP_TRIES: u32 = 10;

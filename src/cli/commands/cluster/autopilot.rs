@@ -5,14 +5,14 @@
 use crate::args::{AutopilotCommand, AutopilotSettings};
 use crate::client::{Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, send_and_print, try_get};
-use crate::commands::listing::{format_count, format_optional, join_cells};
-use crate::exit::CliError;
-use crate::output::units::format_size;
-use crate::session::Session;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tenure_messages::cluster::autopilot::{AutopilotStatus, MemberStatus, Step, Wait};
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::{format_count, format_optional, join_cells};
+use tenure_shell::output::units::format_size;
+use tenure_shell::session::Session;
 
 pub(super) const AUTOPILOT: &str = "/v1/autopilot";
 const STEPS_SHOWN: usize = 10;

@@ -2,19 +2,21 @@
 
 use crate::args::ConfigCheck;
 use crate::client::{Method, Request};
-use crate::commands::listing::format_count;
-use crate::exit::CliError;
-use crate::output::{Mode, Printer};
 use crate::server_flags::ServerFlags;
-use crate::session::{Session, print_warning};
+use crate::server_flags::to_cli_error;
 use serde_json::json;
 use tenure_messages::cluster::{Setting, Settings as RunningSettings};
 use tenure_node::config::Settings;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::{Session, print_warning};
 
 const HEADER: [&str; 3] = ["SETTING", "VALUE", "SOURCE"];
 
 pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), CliError> {
-    let checked = Settings::from_config(&ServerFlags::load_config_file(&args.file)?)?;
+    let checked = ServerFlags::load_config_file(&args.file).and_then(|config| Settings::from_config(&config));
+    let checked = checked.map_err(to_cli_error)?;
     let warnings = [checked.warnings.clone(), checked.find_likely_mistakes()].concat();
     warnings.iter().for_each(|warning| print_warning(warning));
     if args.strict && !warnings.is_empty() {
@@ -27,7 +29,7 @@ pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), Cl
 
 pub(crate) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
-    let checked = Settings::from_config(&flags.into_config()?)?;
+    let checked = flags.into_config().and_then(|config| Settings::from_config(&config)).map_err(to_cli_error)?;
     checked.warnings.iter().for_each(|warning| print_warning(warning));
     match mode {
         Mode::Human => {

@@ -7,13 +7,13 @@
 
 use crate::client::{Answer, Error, Kind, Method, Request};
 use crate::commands::history::approval::require_approval;
-use crate::exit::{CliError, UNHEALTHY};
-use crate::output::Mode;
-use crate::session::{Session, print_note};
 use serde_json::Value;
 use std::time::Duration;
 use tenure_env::host_time;
 use tenure_messages::cluster::{Compaction, EraseState, EraseStatus};
+use tenure_shell::exit::{CliError, UNHEALTHY};
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note};
 
 const PATH: &str = "/v1/erase";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -7,16 +7,16 @@ use super::autopilot::AUTOPILOT;
 use crate::args::{GroupCommand, GroupPlacement};
 use crate::client::{Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, send_and_print, send_and_report, try_get};
-use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
-use crate::exit::{CliError, OUTCOME_UNKNOWN};
-use crate::output::Mode;
-use crate::output::units::format_size;
-use crate::session::{Session, print_note};
 use serde_json::json;
 use tenure_messages::cluster::autopilot::AutopilotStatus;
 use tenure_messages::cluster::{
     GroupInfo, GroupList, GroupState, MemberRole, MemberStanding, MoveInfo, NewLeader, ReplicaInfo,
 };
+use tenure_shell::exit::{CliError, OUTCOME_UNKNOWN};
+use tenure_shell::listing::{fetch_or_print_items, format_optional, join_cells};
+use tenure_shell::output::Mode;
+use tenure_shell::output::units::format_size;
+use tenure_shell::session::{Session, print_note};
 
 const GROUPS: &str = "/v1/groups";
 
@@ -195,7 +195,7 @@ mod tests {
             "group 2 is still changing: it should run on n4, n6, n7; its replicas so far: n4, n5 (unreachable), \
              n6 (learner), n7 (learner, unreachable)"
         );
-        let document: Value = serde_json::from_str(&crate::output::errors::format_problem_json(&error)).unwrap();
+        let document: Value = serde_json::from_str(&tenure_shell::output::errors::format_problem_json(&error)).unwrap();
         assert_eq!((error.exit_code(), &document["applied"]), (OUTCOME_UNKNOWN, &json!("unknown")));
     }
 }

@@ -4,15 +4,15 @@ use super::groups::describe_move;
 use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceName, NamespaceSet};
 use crate::client::{Client, Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, resource_path, send_and_report};
-use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
-use crate::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
-use crate::output::units::format_size;
-use crate::session::{Session, print_note, print_warning};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::time::Duration;
 use tenure_messages::cluster::GroupInfo;
 use tenure_messages::data::{Namespace, NamespaceList};
+use tenure_shell::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
+use tenure_shell::listing::{fetch_or_print_items, format_optional, join_cells};
+use tenure_shell::output::units::format_size;
+use tenure_shell::session::{Session, print_note, print_warning};
 
 const NAMESPACES: &str = "/v1/namespaces";
 /// How long a move may take besides its pause.

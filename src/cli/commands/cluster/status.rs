@@ -2,18 +2,18 @@
 
 use super::own_member::{OwnMember, list_failed_checks};
 use crate::args::{self, Compact, Hash};
+use crate::client::WHOAMI;
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
-use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::try_get;
-use crate::exit::{self, CliError};
-use crate::output::units::{format_duration_ms, format_size};
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_messages::access::Caller;
 use tenure_messages::cluster::{Certificate, Compaction, HashReply, Status};
 use tenure_messages::data::NamespaceList;
+use tenure_shell::exit::{self, CliError};
+use tenure_shell::output::units::{format_duration_ms, format_size};
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::{Session, print_note};
 
 /// One endpoint's response or error.
 struct Reply {

@@ -5,15 +5,15 @@
 use super::layers::warn_about_slashes;
 use super::sources::{Merged, Target, merge_files, read_schema};
 use crate::args::SchemaCheck;
-use crate::commands::listing::format_count;
 use crate::commands::transfer::refusals::GapPolicy;
-use crate::exit::{CliError, OTHER};
-use crate::formats::prefix_schema::{PrefixSchema, to_key_value};
-use crate::output::{Mode, Printer, escape_bytes};
-use crate::session::print_warning;
 use bytes::Bytes;
 use serde_json::json;
 use tenure_model::Violations;
+use tenure_shell::exit::{CliError, OTHER};
+use tenure_shell::formats::prefix_schema::{PrefixSchema, to_key_value};
+use tenure_shell::listing::format_count;
+use tenure_shell::output::{Mode, Printer, escape_bytes};
+use tenure_shell::session::print_warning;
 
 pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;

@@ -4,10 +4,10 @@
 //! know a file's syntax.
 
 use crate::client::Entry;
-use crate::formats::prefix_schema::PrefixSchema;
-use crate::formats::strip_list_index;
-use crate::output::escape_bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_shell::formats::prefix_schema::PrefixSchema;
+use tenure_shell::formats::strip_list_index;
+use tenure_shell::output::escape_bytes;
 
 /// How many keys a warning names.
 const NAMED_KEYS_MAX: usize = 5;

@@ -16,14 +16,15 @@ use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
 use crate::commands::masking::{choose_secrets, explain_refused_mark, reject_skip_of_named_secret};
 use crate::commands::transfer::manifests::reject_emptied_secret;
-use crate::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
-use crate::formats::prefix_schema::PrefixSchema;
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use omissions::Omissions;
 use plan::Plan;
 use serde_json::{Value, json};
 use tenure_schema::scalars::is_type_hint;
+use tenure_shell::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
+use tenure_shell::formats::prefix_schema::PrefixSchema;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::{Session, print_note, print_warning, with_idempotency_key};
+use tenure_shell::stored_schema::fetch_prefix_schema;
 
 pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
@@ -165,7 +166,7 @@ async fn warn_about_slashes(
     }
     let schema = match schema {
         Some(schema) => schema,
-        None => stored_schemas::fetch_prefix_schema(session, prefix, false).await?,
+        None => fetch_prefix_schema(session, prefix, false).await?,
     };
     if let Some(warning) = layers::warn_about_slashes(&sources.paths_with_slashes, &schema) {
         print_warning(&warning);

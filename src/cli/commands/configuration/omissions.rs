@@ -6,13 +6,13 @@
 use crate::args::Exclusions;
 use crate::client::{Answer, bytes_to_json_field, quote};
 use crate::commands::masking::SKIPPED_SECRET;
-use crate::exit::{CONDITION_FAILED, CliError};
-use crate::output::{Mode, Printer, escape_bytes};
-use crate::session::print_warning;
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_shell::exit::{CONDITION_FAILED, CliError};
+use tenure_shell::output::{Mode, Printer, escape_bytes};
+use tenure_shell::session::print_warning;
 
 /// Why a key is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,14 +4,14 @@ use crate::args::Approval;
 use crate::client::Entry;
 use crate::commands::history::approval::require_approval;
 use crate::commands::history::versions::print_diff;
-use crate::commands::listing::format_count;
 use crate::commands::masking::{MASK, describe_mark};
-use crate::exit::CliError;
-use crate::output::units::format_size;
-use crate::output::{Printer, escape_bytes};
 use owo_colors::Style;
 use serde::Deserialize;
 use tenure_schema::scalars::is_type_hint;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::units::format_size;
+use tenure_shell::output::{Printer, escape_bytes};
 
 /// A longer value is shown as a diff below its key.
 const INLINE_VALUE_BYTES_MAX: usize = 60;

@@ -6,18 +6,18 @@ use super::sources::read_schema;
 use crate::args::{History, RawBytes, Reveal, SchemaCommand, SchemaSet, SecretCommand};
 use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field, quote};
-use crate::commands::folders::find_first_key;
 use crate::commands::history::versions::show_history;
-use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
-use crate::exit::{CliError, NOT_FOUND};
-use crate::output::{Mode, escape_bytes};
-use crate::session::fence::Fence;
-use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use tenure_messages::data::{SchemaInfo, SchemaList};
 use tenure_model::KeyPattern;
 use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
+use tenure_shell::exit::{CliError, NOT_FOUND};
+use tenure_shell::folders::find_first_key;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::pages::Pager;
+use tenure_shell::session::fence::Fence;
+use tenure_shell::session::{Session, print_note};
 
 const KV: &str = "/v1/kv/";
 

@@ -6,18 +6,11 @@
 use super::layers::{self, Layer, Setting};
 use crate::args::{Apply, Global, OutsidePrefix, SourceFormat, SourcePaths};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
-use crate::commands::keys::pages::{Page, Pager};
 use crate::commands::masking::{flag_secrets, has_secret_item};
 use crate::commands::transfer::manifests::{
     ManifestKeys, has_manifest_extension, kustomization_error, parse_if_manifest, reject_kustomization_name, show_path,
 };
 use crate::commands::transfer::refusals::{GapPolicy, reject_glued_prefix};
-use crate::exit::CliError;
-use crate::formats::export_marks::Ending;
-use crate::formats::manifest::{Manifest, ManifestError, has_secret, read_manifest};
-use crate::formats::{self, Form, Layout, Pair};
-use crate::output::escape_bytes;
-use crate::session::{Session, print_note, print_warning};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
@@ -28,6 +21,13 @@ use std::path::{Path, PathBuf};
 use tenure_dial::files::decode_text_lossy;
 use tenure_model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX};
 use tenure_schema::Schema;
+use tenure_shell::exit::CliError;
+use tenure_shell::formats::export_marks::Ending;
+use tenure_shell::formats::manifest::{Manifest, ManifestError, has_secret, read_manifest};
+use tenure_shell::formats::{self, Form, Layout, Pair};
+use tenure_shell::output::escape_bytes;
+use tenure_shell::pages::{Page, Pager};
+use tenure_shell::session::{Session, print_note, print_warning};
 
 /// A deeper directory is probably a loop of symbolic links.
 const DIRECTORY_DEPTH_MAX: usize = 32;

@@ -1,48 +1,16 @@
-//! Fetches schemas from the cluster, for readers of a prefix's document and for `doctor`. This module must not know
-//! what a schema says.
+//! Checks the stored schemas and secret marks for `doctor`. This module must not know what a schema says.
 
 use crate::client::{Method, Request, quote};
-use crate::commands::keys::pages::{Page, Pager};
-use crate::exit::{CliError, DENIED, NOT_FOUND};
-use crate::formats::prefix_schema::PrefixSchema;
-use crate::output::escape_bytes;
-use crate::session::Session;
 use tenure_messages::data::{NamespaceList, SchemaInfo, SchemaList};
 use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX};
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::doctor::facts::ClusterFacts;
 use tenure_node::doctor::{Finding, Level};
 use tenure_schema::Schema;
-
-fn allow_stale(request: Request, is_stale: bool) -> Request {
-    request.with_optional_param("consistency", is_stale.then_some("stale"))
-}
-
-/// Returns the nearest schema at or above a prefix that the user may read, or else the empty one.
-pub(crate) async fn fetch_prefix_schema(
-    session: &Session,
-    prefix: &[u8],
-    is_stale: bool,
-) -> Result<PrefixSchema, CliError> {
-    let Some(prefix) = str::from_utf8(prefix).ok().filter(|prefix| prefix.ends_with('/')) else {
-        return Ok(PrefixSchema::default());
-    };
-    let fetch = async {
-        let list: SchemaList =
-            session.client.send(&allow_stale(Request::new(Method::Get, "/v1/schemas"), is_stale)).await?.json()?;
-        let scopes = list.items.iter().filter_map(|item| item.scope.as_deref());
-        let Some(scope) = scopes.filter(|scope| scope.ends_with('/') && prefix.starts_with(scope)).max() else {
-            return Ok(None);
-        };
-        let request = Request::for_key(Method::Get, "/v1/kv/", format!("{SCHEMA_PREFIX}{scope}").as_bytes());
-        let schema = Schema::compile(&session.client.send(&allow_stale(request, is_stale)).await?.body).ok();
-        Ok::<_, CliError>(schema.map(|schema| PrefixSchema::new(schema, prefix[scope.len()..].to_owned())))
-    };
-    match fetch.await {
-        Err(error) if [NOT_FOUND, DENIED].contains(&error.exit_code()) => Ok(PrefixSchema::default()),
-        fetched => fetched.map(Option::unwrap_or_default),
-    }
-}
+use tenure_shell::output::escape_bytes;
+use tenure_shell::pages::{Page, Pager};
+use tenure_shell::session::Session;
+use tenure_shell::stored_schema::allow_stale;
 
 /// Reports the trees that no longer match their schema, the keys that were stored in a schema's place before release
 /// 0.4.0, and secrets in unencrypted backups, as far as the user may read them.

@@ -4,16 +4,16 @@ use crate::args::GuardArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field};
 use crate::commands::configuration::rules::find_rule_name;
-use crate::commands::folders::reject_stored_neighbours;
-use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
-use crate::exit::{self, CliError};
-use crate::output::{Mode, escape_bytes};
-use crate::session::Session;
-use crate::session::fence::Fence;
 use serde_json::json;
 use tenure_model::guard::GUARD_PREFIX;
 use tenure_model::{ClaimKind, ClaimName, Guard};
+use tenure_shell::exit::{self, CliError};
+use tenure_shell::folders::reject_stored_neighbours;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::pages::Pager;
+use tenure_shell::session::Session;
+use tenure_shell::session::fence::Fence;
 
 pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
     let Some(typed) = &args.prefix else { return list_guards(session, b"").await };

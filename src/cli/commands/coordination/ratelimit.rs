@@ -3,13 +3,13 @@
 use crate::args::Ratelimit;
 use crate::client::{Method, Request, format_api_duration};
 use crate::commands::keys::write::{Summary, print_response};
-use crate::commands::listing::format_count;
-use crate::exit::CliError;
-use crate::output::units::format_duration_ms;
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, with_idempotency_key};
 use tenure_messages::coordination::RateDecision;
 use tenure_messages::data::Deleted;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::units::format_duration_ms;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::{Session, with_idempotency_key};
 
 pub(crate) async fn ratelimit(session: &mut Session, args: &Ratelimit) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;

@@ -5,12 +5,12 @@
 //! member are cut.
 
 use super::sockets::find_socket_owner;
-use crate::exit::CliError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tenure_env::TaskSet;
+use tenure_shell::exit::CliError;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 

@@ -2,11 +2,7 @@
 
 use super::links::PeerProxy;
 use crate::args::Dev;
-use crate::commands::listing::format_count;
-use crate::exit::CliError;
 use crate::server_flags::END_WITH_FLAG;
-use crate::session::{destination, print_note};
-use crate::temp_dir::TempDir;
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -16,6 +12,10 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tenure_env::TaskSet;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::session::{destination, print_note};
+use tenure_shell::temp_dir::TempDir;
 
 /// How many times to poll for all members to become ready, and for all to shut down cleanly.
 const START_POLLS_MAX: u32 = 300;

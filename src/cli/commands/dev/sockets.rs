@@ -25,7 +25,7 @@ pub(super) fn find_socket_owner(local: SocketAddr, remote: SocketAddr, processes
         Ok(output) => parse_socket_owner(&String::from_utf8_lossy(&output.stdout), local, remote),
         Err(error) => {
             let note = format!("cannot run lsof, so a partitioned member still reaches the others: {error}");
-            WARNING.call_once(|| crate::session::print_note(&note));
+            WARNING.call_once(|| tenure_shell::session::print_note(&note));
             None
         }
     }

@@ -3,11 +3,11 @@
 //! Invariant: the command that a refusal suggests contains no token or password. This module must not know what is
 //! approved.
 
-use crate::exit::{self, CliError};
-use crate::output::escape_bytes;
-use crate::session::print_note;
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use tenure_model::quote;
+use tenure_shell::exit::{self, CliError};
+use tenure_shell::output::escape_bytes;
+use tenure_shell::session::print_note;
 
 /// Returns only if the command may go on. `has_yes` is the value of its `--yes`.
 pub(in crate::commands) fn require_approval(has_yes: bool, question: &str) -> Result<(), CliError> {

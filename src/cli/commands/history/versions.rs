@@ -2,18 +2,18 @@
 
 use crate::args::History;
 use crate::client::{Method, Request, from_text_or_base64};
-use crate::commands::folders::folder_hint;
 use crate::commands::masking::{MASK, print_masked_diff};
-use crate::exit::{CliError, NOT_FOUND};
-use crate::output::units::format_size;
-use crate::output::{Mode, Printer, escape_bytes};
-use crate::session::{Session, print_note, print_warning};
 use owo_colors::Style;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use similar::TextDiff;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_shell::exit::{CliError, NOT_FOUND};
+use tenure_shell::folders::folder_hint;
+use tenure_shell::output::units::format_size;
+use tenure_shell::output::{Mode, Printer, escape_bytes};
+use tenure_shell::session::{Session, print_note, print_warning};
 
 const PAGE_MAX: u64 = 1000;
 const CONTEXT_LINES: usize = 3;

@@ -4,22 +4,22 @@
 //! move never deletes a key that it has not copied. A secret is sent as one, so the member marks the copy or refuses it.
 //! This module must not know about guards or rights; the member checks them.
 
-use super::pages::{Page, Pager};
 use super::write::{format_key_count, print_dry_run};
 use crate::args::CopyArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
-use crate::commands::folders::reject_neighbours;
 use crate::commands::masking::{explain_refused_mark, flag_secrets, require_values};
-use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
-use crate::output::{Mode, escape_bytes};
-use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tenure_model::KeyRange;
 use tenure_model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
+use tenure_shell::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
+use tenure_shell::folders::reject_neighbours;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::pages::{Page, Pager};
+use tenure_shell::session::Session;
 
 /// Each key takes one compare. Two more check the destination and the source's leases.
 const TXN_KEYS_MAX: usize = TXN_OPS_MAX - 2;

@@ -4,10 +4,6 @@ use crate::args::Edit;
 use crate::client::replies::WriteResult;
 use crate::client::{Body, Entry, Kind, Method, Request};
 use crate::commands::history::versions::print_diff;
-use crate::exit::CliError;
-use crate::output::{Mode, escape_bytes};
-use crate::session::destination;
-use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -18,6 +14,10 @@ use std::process::Command;
 use tenure_schema::scalars::is_type_hint;
 use tenure_schema::tree::Tree;
 use tenure_schema::yaml::YamlReader;
+use tenure_shell::exit::CliError;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::destination;
+use tenure_shell::session::{Session, print_note, print_warning};
 
 const KV: &str = "/v1/kv/";
 /// How much the aliases in a YAML value may copy.

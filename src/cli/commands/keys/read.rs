@@ -1,28 +1,28 @@
 //! `get` and `ls`.
 
-use super::follow::Feed;
-use super::pages::{Page, Pager};
-use super::watch::format_event;
 use crate::args::{Get, Ls, RawBytes, ReadFrom};
 use crate::client::{Answer, Client, Entry, Error, Kind, Method, Request, WatchUpdate, format_api_duration, quote};
-use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
-use crate::commands::folders::{folder_hint, reject_neighbours};
 use crate::commands::masking::{MASK, SKIPPED_SECRET, flag_secrets, require_values};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
-use crate::exit::{CliError, NOT_FOUND};
-use crate::formats::indexed::{SpringVariables, list_properties};
-use crate::formats::manifest::write_manifest;
-use crate::formats::nested::Nested;
-use crate::formats::render::{self, NamedValue};
-use crate::output::units::{format_duration_ms, format_size};
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, print_warning, with_read_options};
 use owo_colors::Style;
 use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
+use tenure_agent::Feed;
+use tenure_agent::format_event;
 use tenure_client::internal::follow::{Follower, Position};
 use tenure_env::host_time;
+use tenure_shell::exit::{CliError, NOT_FOUND};
+use tenure_shell::folders::{folder_hint, reject_neighbours};
+use tenure_shell::formats::indexed::{SpringVariables, list_properties};
+use tenure_shell::formats::manifest::write_manifest;
+use tenure_shell::formats::nested::Nested;
+use tenure_shell::formats::render::{self, NamedValue};
+use tenure_shell::output::units::{format_duration_ms, format_size};
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::pages::{Page, Pager};
+use tenure_shell::session::{Session, print_note, print_warning, with_read_options};
+use tenure_shell::stored_schema::fetch_prefix_schema;
 
 /// A whole listing, in the format of a single page.
 #[derive(Debug, Serialize)]

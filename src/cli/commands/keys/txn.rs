@@ -1,20 +1,20 @@
 //! `txn`: runs a transaction from a file, from standard input, or from interactive prompts.
 
-use super::pages::Page;
 use super::txn_prompt;
 use super::write::{format_key_count, print_dry_run, read_text_body};
 use crate::args::Txn;
 use crate::client::{Body, Entry, Error, Method, Request};
 use crate::commands::masking::MASK;
-use crate::exit::{CONDITION_FAILED, CliError, DENIED};
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::path::Path;
+use tenure_shell::exit::{CONDITION_FAILED, CliError, DENIED};
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::pages::Page;
+use tenure_shell::session::{Session, with_idempotency_key};
 
 #[derive(Debug, Deserialize)]
 struct TxnResult {

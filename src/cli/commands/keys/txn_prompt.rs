@@ -1,9 +1,9 @@
 //! `txn --interactive`: asks etcdctl's three questions and converts the answers into the API's JSON.
 
 use crate::client::bytes_to_json_field;
-use crate::exit::CliError;
 use serde_json::{Value, json};
 use std::io::{BufRead, Write};
+use tenure_shell::exit::CliError;
 
 /// Reads compares, then operations for success and for failure; an empty line ends each part.
 pub(super) fn read_interactive_txn(

@@ -4,15 +4,9 @@ use crate::args::{Del, Incr, Patch, Put, RawBytes, Separator};
 use crate::client::replies::Items;
 use crate::client::{self, Answer, Body, Entry, Method, Request, format_api_duration, from_text_or_base64};
 use crate::commands::access::rights::can_read_key;
-use crate::commands::folders::{note_folder_hint, reject_stored_neighbours};
 use crate::commands::history::approval::{can_prompt, require_approval};
-use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_secret_counter, mask_secrets};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
-use crate::exit::CliError;
-use crate::formats::FILE_BYTES_MAX;
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::Value;
 use std::ffi::OsStr;
@@ -20,6 +14,12 @@ use std::io::{BufRead as _, IsTerminal as _};
 use std::os::unix::ffi::OsStrExt as _;
 use tenure_dial::files::{read_text, read_text_from};
 use tenure_messages::data::Deleted;
+use tenure_shell::exit::CliError;
+use tenure_shell::folders::{note_folder_hint, reject_stored_neighbours};
+use tenure_shell::formats::FILE_BYTES_MAX;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::{Session, print_note, print_warning, with_idempotency_key};
 
 #[derive(Debug, Deserialize)]
 struct PutResult {

@@ -5,13 +5,13 @@
 
 use super::refusals::GapPolicy;
 use crate::client::{Entry, Method, Request, quote};
-use crate::exit::{CliError, DENIED, NOT_FOUND};
-use crate::formats::manifest::{Manifest, ManifestError, read_manifest};
-use crate::formats::{Form, Pair, reject_ciphertext};
-use crate::output::escape_bytes;
-use crate::session::{Session, print_note, print_warning};
 use std::collections::BTreeMap;
 use std::path::Path;
+use tenure_shell::exit::{CliError, DENIED, NOT_FOUND};
+use tenure_shell::formats::manifest::{Manifest, ManifestError, read_manifest};
+use tenure_shell::formats::{Form, Pair, reject_ciphertext};
+use tenure_shell::output::escape_bytes;
+use tenure_shell::session::{Session, print_note, print_warning};
 
 pub(in crate::commands) fn show_path(path: &Path) -> String {
     if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }

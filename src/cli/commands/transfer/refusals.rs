@@ -1,10 +1,10 @@
 //! The checks that both `import` and `apply` make on a source before they write. This module must not know a cluster.
 
 use crate::client::quote;
-use crate::exit::CliError;
-use crate::formats::export_marks::Ending;
-use crate::output::escape_bytes;
-use crate::session::print_warning;
+use tenure_shell::exit::CliError;
+use tenure_shell::formats::export_marks::Ending;
+use tenure_shell::output::escape_bytes;
+use tenure_shell::session::print_warning;
 
 /// Refuses an export that ends in the middle of a line. A member would store the lines before that one, and then fail.
 fn reject_broken_export(shown: &str, ending: &Ending) -> Result<(), CliError> {

@@ -5,8 +5,6 @@ use super::members::{DiscoveredCluster, MemberEndpoint, describe_unless_denied, 
 use super::metrics_page;
 use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::commands::access::rights::who_can_request;
-use crate::exit::CliError;
-use crate::session::Session;
 use futures_util::future::{join, join_all};
 use serde_json::json;
 use tenure_env::host_time;
@@ -15,6 +13,8 @@ use tenure_messages::cluster::{GroupInfo, GroupList, MemberStanding, Status};
 use tenure_node::doctor::facts::{
     ClockOffset, ClusterFacts, Look, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings,
 };
+use tenure_shell::exit::CliError;
+use tenure_shell::session::Session;
 
 /// Examines all members that were found.
 ///

@@ -2,14 +2,14 @@
 //! the member's advertised client URL.
 
 use crate::client::{Answer, Endpoint, Error, Kind, Method, Request};
-use crate::exit::CliError;
-use crate::session::Session;
 use futures_util::future::join_all;
 use std::cmp::Reverse;
 use tenure_messages::cluster::{ClusterInfo, ClusterMember, MemberStanding, Status};
 use tenure_net::tls::ClientFiles;
 use tenure_node::doctor::facts::{ForeignStore, SilentEndpoint, normalize_view};
 use tenure_service::WRONG_CLUSTER;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::Session;
 
 /// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]

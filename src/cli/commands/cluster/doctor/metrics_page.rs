@@ -3,9 +3,9 @@
 
 use super::collect::fetch_status;
 use crate::client::{Endpoint, Error, Method, Request};
-use crate::session::Session;
 use tenure_node::doctor::facts::Look;
 use tenure_node::doctor::metrics_page::parse_vitals;
+use tenure_shell::session::Session;
 
 pub(super) async fn look_at_member(session: &Session, endpoint: &Endpoint) -> Result<Look, Error> {
     let fetch_text = async |path: &str| {

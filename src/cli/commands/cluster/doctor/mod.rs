@@ -9,14 +9,14 @@ mod metrics_page;
 
 use crate::args::Doctor;
 use crate::commands::configuration::stored_schemas::report_rule_problems;
-use crate::exit::{self, CliError};
-use crate::output::{Mode, escape_multiline};
-use crate::session::Session;
-use crate::session::destination::qualify_cluster_commands;
 use owo_colors::Style;
 use std::time::Duration;
 use tenure_node::doctor::facts::ClusterFacts;
 use tenure_node::doctor::{Finding, Level, build_json_report, run_checks};
+use tenure_shell::exit::{self, CliError};
+use tenure_shell::output::{Mode, escape_multiline};
+use tenure_shell::session::Session;
+use tenure_shell::session::destination::qualify_cluster_commands;
 
 const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(5);
 const PERMISSION_HINT: &str = "check that --user names a cluster-wide user with the role `on-call`, `operator` or \

@@ -6,13 +6,13 @@ use super::replace::MEMBERS;
 use crate::args::MemberDrain;
 use crate::client::{Answer, Method, Request, quote};
 use crate::commands::cluster::autopilot::{AUTOPILOT, describe_wait};
-use crate::exit::{CliError, OUTCOME_UNKNOWN};
-use crate::output::Mode;
-use crate::session::{Session, print_note};
 use serde_json::Value;
 use std::time::Duration;
 use tenure_env::host_time;
 use tenure_messages::cluster::autopilot::{AutopilotStatus, MemberStatus};
+use tenure_shell::exit::{CliError, OUTCOME_UNKNOWN};
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

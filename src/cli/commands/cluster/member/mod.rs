@@ -8,13 +8,13 @@ use super::MEMBER_CHANGE_TIMEOUT;
 use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
 use crate::client::{Method, Request, format_api_duration, quote};
 use crate::commands::access::tokens::{send_and_report, try_get};
-use crate::commands::listing::{fetch_or_print_items, format_optional};
-use crate::exit::CliError;
-use crate::output::Mode;
-use crate::session::{Session, print_note};
 use replace::{MEMBERS, SYSTEMD_HINT};
 use tenure_dial::Address;
 use tenure_messages::cluster::{AddedMember, ClusterInfo, ClusterMember, NewLeader, Status};
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::{fetch_or_print_items, format_optional};
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note};
 
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;

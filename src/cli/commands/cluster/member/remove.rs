@@ -8,10 +8,10 @@ use crate::client::{Method, Request};
 use crate::commands::access::tokens::{send_and_report, try_get};
 use crate::commands::cluster::groups::fetch_groups;
 use crate::commands::history::approval::require_approval;
-use crate::exit::CliError;
-use crate::session::{Session, print_warning};
 use tenure_messages::cluster::{GroupInfo, GroupState, MemberRole};
 use tenure_messages::data::NamespaceList;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::{Session, print_warning};
 
 pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) -> Result<(), CliError> {
     let MemberRemove { member, force, yes } = args;

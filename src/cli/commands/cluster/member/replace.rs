@@ -7,12 +7,12 @@ use crate::args::MemberReplace;
 use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
 use crate::commands::access::tokens::try_fetch;
 use crate::commands::cluster::MEMBER_CHANGE_TIMEOUT;
-use crate::exit::{CliError, OUTCOME_UNKNOWN};
-use crate::output::Mode;
-use crate::session::{Session, print_note};
 use std::time::Duration;
 use tenure_env::host_time;
 use tenure_messages::cluster::{ClusterMember, GroupList, GroupState, MemberRole, Replacement};
+use tenure_shell::exit::{CliError, OUTCOME_UNKNOWN};
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note};
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
 pub(super) const SYSTEMD_HINT: &str = "with systemd, put these options in /etc/default/tenure instead (--join as \

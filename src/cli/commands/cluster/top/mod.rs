@@ -7,9 +7,6 @@ use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_u
 use crate::args::Top;
 use crate::client::{Endpoint, Kind, Method, Request, format_api_duration};
 use crate::commands::access::tokens::try_get;
-use crate::exit::{self, CliError};
-use crate::output::Mode;
-use crate::session::{Session, print_note};
 use futures_util::future::join_all;
 use rustix::termios::tcgetwinsize;
 use serde_json::Value;
@@ -18,6 +15,9 @@ use std::time::Duration;
 use sum::Report;
 use tenure_messages::cluster::top::MemberActivity;
 use tenure_messages::cluster::{GroupList, MemberStanding};
+use tenure_shell::exit::{self, CliError};
+use tenure_shell::output::Mode;
+use tenure_shell::session::{Session, print_note};
 
 /// Time allowed for a member's response, in addition to the sampling period.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(1);

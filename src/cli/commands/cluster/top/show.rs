@@ -2,15 +2,15 @@
 
 use super::sum::Report;
 use crate::commands::cluster::groups::describe_move;
-use crate::exit::CliError;
-use crate::output::units::{format_duration_ms, format_size};
-use crate::output::{Printer, escape_bytes};
 use indicatif::HumanCount;
 use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use tenure_messages::cluster::GroupInfo;
 use tenure_messages::cluster::top::{Count, Size, Subject, Watch};
+use tenure_shell::exit::CliError;
+use tenure_shell::output::units::{format_duration_ms, format_size};
+use tenure_shell::output::{Printer, escape_bytes};
 
 /// Number of lines that are not list items: headers, blank lines and the first two lines.
 pub(super) const FRAME_LINES: usize = 15;

@@ -6,14 +6,6 @@
 
 use crate::args::HoldArgs;
 use crate::client::{Client, Kind};
-use crate::exit::{CliError, DENIED, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
-use crate::output::units::format_duration_ms;
-use crate::output::{Mode, Printer};
-use crate::session::destination::fence_scope;
-use crate::session::fence::find_enclosing_claims;
-use crate::session::{Session, print_note, print_warning};
-use crate::signals::{Signals, signal_exit_code};
-use crate::warden::{CommandEnd, WrappedCommand, map_to_wrapper_failure};
 use futures_util::FutureExt as _;
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
@@ -23,6 +15,14 @@ use tenure_client::internal::fences::InheritedFences;
 use tenure_client::internal::time::add_jitter;
 use tenure_dial::internal::Backoff;
 use tenure_env::host_time;
+use tenure_shell::exit::{CliError, DENIED, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
+use tenure_shell::output::units::format_duration_ms;
+use tenure_shell::output::{Mode, Printer};
+use tenure_shell::session::destination::fence_scope;
+use tenure_shell::session::fence::find_enclosing_claims;
+use tenure_shell::session::{Session, print_note, print_warning};
+use tenure_shell::signals::{Signals, signal_exit_code};
+use tenure_shell::warden::{CommandEnd, WrappedCommand, map_to_wrapper_failure};
 
 /// How long to try to leave the queue.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(3);

@@ -8,16 +8,16 @@ use crate::client::from_text_or_base64;
 use crate::client::replies::Items;
 use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::{Summary, print_response};
-use crate::commands::listing::format_optional;
-use crate::exit::{CliError, NOT_FOUND};
-use crate::output::units::format_duration_ms;
-use crate::output::{Mode, escape_bytes};
-use crate::session::Session;
 use holder::ClaimOptions;
 use serde_json::Value;
 use tenure_client::internal::claim::ClaimKind;
 use tenure_client::internal::lease::LEASES;
 use tenure_messages::coordination::{Claim, Lease, Page, Queue};
+use tenure_shell::exit::{CliError, NOT_FOUND};
+use tenure_shell::listing::format_optional;
+use tenure_shell::output::units::format_duration_ms;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::Session;
 
 /// Each lookup takes a request.
 const LEASE_LOOKUPS_MAX: usize = 20;

@@ -3,14 +3,14 @@
 
 use crate::client::from_text_or_base64;
 use crate::client::{Method, WatchUpdate};
-use crate::commands::keys::follow::Feed;
-use crate::exit::CliError;
-use crate::output::Mode;
-use crate::session::Session;
 use serde::Deserialize;
 use serde_json::Value;
+use tenure_agent::Feed;
 use tenure_client::internal::claim::ClaimKind;
 use tenure_client::internal::follow::Follower;
+use tenure_shell::exit::CliError;
+use tenure_shell::output::Mode;
+use tenure_shell::session::Session;
 
 #[derive(Debug, PartialEq, Deserialize)]
 struct ElectionState {

@@ -5,11 +5,6 @@ mod run;
 use crate::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
 use crate::client::{Client, Kind, Method, Request, format_api_duration};
 use crate::commands::keys::write::{Summary, format_key_count, print_dry_run, print_response};
-use crate::exit::{self, CliError};
-use crate::output::units::format_duration_ms;
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, with_idempotency_key};
-use crate::warden::{Revoker, WrappedCommand};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -18,6 +13,11 @@ use tenure_client::internal::lease::{HoldEvent, HoldPlan, LEASES, grant_request,
 use tenure_messages::coordination::{Lease, Page, Renewed};
 use tenure_messages::data::{Deleted, from_text_or_base64};
 use tenure_model::limits::LIST_PAGE_MAX;
+use tenure_shell::exit::{self, CliError};
+use tenure_shell::output::units::format_duration_ms;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::{Session, print_note, with_idempotency_key};
+use tenure_shell::warden::{Revoker, WrappedCommand};
 use tokio::io::{AsyncWriteExt as _, Stdout};
 use tokio::sync::mpsc;
 

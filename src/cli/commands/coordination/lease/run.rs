@@ -3,14 +3,14 @@
 use super::{OutageNotes, lease_path, start_revoker};
 use crate::args::{KeyValueArg, LeaseHold};
 use crate::client::{Client, Error, Method, Request, bytes_to_json_field};
-use crate::exit::CliError;
-use crate::session::{Session, print_note};
-use crate::signals::{Signals, signal_exit_code};
-use crate::warden::{NO_DEADLINE, WrappedCommand, map_to_wrapper_failure};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tenure_client::internal::lease::{HoldEvent, HoldPlan, grant_request, revoke_best_effort};
 use tenure_messages::coordination::Lease;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::{Session, print_note};
+use tenure_shell::signals::{Signals, signal_exit_code};
+use tenure_shell::warden::{NO_DEADLINE, WrappedCommand, map_to_wrapper_failure};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 const EVERY_MIN: Duration = Duration::from_millis(100);

@@ -11,22 +11,22 @@ use crate::client::replies::Items;
 use crate::client::{Answer, Method, Request, from_text_or_base64};
 use crate::commands::configuration::omissions::Omissions;
 use crate::commands::exclusions::reject_unmatched;
-use crate::commands::folders::{folder_hint, note_folder_hint};
-use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
 use crate::commands::masking::{
     CHOICE_NEEDED, MASK, choose_secrets, describe_mark, explain_refused_mark, missing_choice_error, print_masked_diff,
     reject_skip_of_named_secret,
 };
-use crate::exit::{self, CliError};
-use crate::output::units::format_duration_ms;
-use crate::output::{Mode, escape_bytes};
-use crate::parse_time::RevisionOrTime;
-use crate::session::{Session, print_note, with_idempotency_key};
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tenure_env::{Clock as _, SystemClock};
+use tenure_shell::exit::{self, CliError};
+use tenure_shell::folders::{folder_hint, note_folder_hint};
+use tenure_shell::output::units::format_duration_ms;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::pages::Pager;
+use tenure_shell::parse_time::RevisionOrTime;
+use tenure_shell::session::{Session, print_note, with_idempotency_key};
 
 const PAGE_MAX: u64 = 1000;
 

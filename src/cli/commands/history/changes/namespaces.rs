@@ -6,15 +6,16 @@
 use crate::args::{Below, Diff};
 use crate::client::{Entry, Method, Request};
 use crate::commands::history::versions::print_diff;
-use crate::commands::keys::pages::{DecodedEntry, Pager};
+use crate::commands::keys::decoded_entry::DecodedEntry;
 use crate::commands::masking::{mask_change, print_masked_diff};
-use crate::exit::{CliError, DENIED};
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note};
 use owo_colors::Style;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use tenure_service::planner;
+use tenure_shell::exit::{CliError, DENIED};
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::pages::Pager;
+use tenure_shell::session::{Session, print_note};
 
 /// The keys of one namespace that have not been compared yet.
 struct Side {

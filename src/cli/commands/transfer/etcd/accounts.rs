@@ -8,16 +8,16 @@
 use super::clusters::Clusters;
 use crate::client::etcd::pb::authpb::Permission;
 use crate::client::etcd::{Etcd, EtcdError, Login};
-use crate::commands::listing::format_count;
 use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
-use crate::exit::CliError;
-use crate::output::Printer;
-use crate::session::print_note;
 use bytes::Bytes;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_env::Entropy as _;
 use tenure_env::SystemEntropy;
+use tenure_shell::exit::CliError;
+use tenure_shell::listing::format_count;
+use tenure_shell::output::Printer;
+use tenure_shell::session::print_note;
 
 const ROOT: &str = "root";
 

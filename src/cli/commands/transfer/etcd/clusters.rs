@@ -2,10 +2,10 @@
 
 use crate::client::Endpoint;
 use crate::client::etcd::{Etcd, EtcdError, Login, ServerInfo};
-use crate::exit::{self, CliError};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 use tenure_env::{Clock as _, SystemClock};
+use tenure_shell::exit::{self, CliError};
 
 /// How long a call to a cluster that does not answer is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);

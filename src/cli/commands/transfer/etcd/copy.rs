@@ -5,14 +5,14 @@ use super::accounts::AccountCopier;
 use super::clusters::{Clusters, PassError};
 use super::leases::LeaseMirror;
 use crate::client::etcd::{Etcd, EtcdError, Write};
-use crate::exit::CliError;
-use crate::output::progress::Progress;
-use crate::session::print_warning;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tenure_model::key::REVISION_KEY;
 use tenure_node::restore::REVISION_BUMP;
+use tenure_shell::exit::CliError;
+use tenure_shell::output::progress::Progress;
+use tenure_shell::session::print_warning;
 
 /// Target size of a page, which is read into memory as a whole.
 const PAGE_BYTES: usize = 4 << 20;

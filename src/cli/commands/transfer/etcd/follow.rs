@@ -5,11 +5,11 @@ use super::copy::{EtcdImport, TXN_BYTES_MAX, TXN_WRITES_MAX};
 use crate::client::etcd::pb::mvccpb::Event;
 use crate::client::etcd::pb::mvccpb::event::EventType;
 use crate::client::etcd::{Change, Changes, Etcd, EtcdError, Write};
-use crate::commands::listing::format_count;
-use crate::session::print_note;
-use crate::signals::Signals;
 use std::time::Duration;
 use tenure_env::Clock;
+use tenure_shell::listing::format_count;
+use tenure_shell::session::print_note;
+use tenure_shell::signals::Signals;
 
 /// Interval for checking the source's progress and the leases.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,10 +3,10 @@
 use crate::args::Import;
 use crate::client::etcd::Login;
 use crate::client::{Endpoint, check_credentials_allowed};
-use crate::exit::CliError;
-use crate::session::credentials;
 use percent_encoding::percent_decode_str;
 use tenure_net::tls::ClientFiles;
+use tenure_shell::exit::CliError;
+use tenure_shell::session::credentials;
 
 /// Returns the source's endpoints and login. A flag overrides a user in a URL. The URLs may name at most one user.
 pub(super) fn resolve_endpoints_and_login(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Login), CliError> {

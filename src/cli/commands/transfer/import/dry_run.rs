@@ -4,12 +4,8 @@
 
 use crate::args::{Import, OnConflict};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
-use crate::commands::keys::pages::DecodedEntry;
+use crate::commands::keys::decoded_entry::DecodedEntry;
 use crate::commands::keys::write::format_key_count;
-use crate::commands::listing::format_count;
-use crate::exit::{CONDITION_FAILED, CliError, DENIED};
-use crate::output::{Mode, escape_bytes};
-use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use serde::{Deserialize, Deserializer};
@@ -18,6 +14,10 @@ use serde_json::{Number, Value, json};
 use std::collections::BTreeMap;
 use tenure_dial::files::decode_text;
 use tenure_service::planner::KeyState;
+use tenure_shell::exit::{CONDITION_FAILED, CliError, DENIED};
+use tenure_shell::listing::format_count;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::Session;
 
 /// Keys per read. With the largest values, the response still fits a member's default byte budget.
 const KEYS_PER_READ: usize = 64;

@@ -9,15 +9,8 @@ use super::refusals::{GapPolicy, reject_glued_prefix};
 use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
-use crate::commands::listing::format_count;
 use crate::commands::masking::has_secret_item;
 use crate::commands::masking::hint_for_refused_mark;
-use crate::exit::CliError;
-use crate::formats::export_marks::{Ending, starts_with_total};
-use crate::formats::manifest::{Manifest, may_be_manifest};
-use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
-use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use clap::ValueEnum as _;
 use encoding_rs::{Encoding, UTF_8};
@@ -26,6 +19,13 @@ use serde::Deserialize;
 use std::io::Cursor;
 use std::path::Path;
 use tenure_dial::files::decode_text_lossy;
+use tenure_shell::exit::CliError;
+use tenure_shell::formats::export_marks::{Ending, starts_with_total};
+use tenure_shell::formats::manifest::{Manifest, may_be_manifest};
+use tenure_shell::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
+use tenure_shell::listing::format_count;
+use tenure_shell::output::{Mode, escape_bytes};
+use tenure_shell::session::{Session, print_note, print_warning};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 const EXAMPLE_LINE: &str = r#"{"key":"app/host","value":"db1"}"#;
@@ -316,6 +316,6 @@ fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> Cli
     }
     let stored = count("imported").filter(|_| !is_dry_run);
     hints.extend(stored.map(|count| format!("the import stored {} before the error", format_key_count(count))));
-    hints.extend(hint_for_refused_mark(&problem).or_else(|| crate::output::hints::hint_for_problem(&problem)));
+    hints.extend(hint_for_refused_mark(&problem).or_else(|| tenure_shell::output::hints::hint_for_problem(&problem)));
     if hints.is_empty() { error } else { error.with_hint(hints.join("; ")) }
 }

@@ -2,12 +2,12 @@
 //!
 //! Invariant: memory is bounded, and no copy of the input outlasts the process. This module must not know a cluster.
 
-use crate::exit::CliError;
-use crate::formats::export_marks::{Ending, EndingCheck};
-use crate::temp_dir::TempDir;
 use std::fs::File;
 use std::io::{Cursor, Seek as _, Write as _};
 use std::os::unix::fs::FileExt as _;
+use tenure_shell::exit::CliError;
+use tenure_shell::formats::export_marks::{Ending, EndingCheck};
+use tenure_shell::temp_dir::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 /// The rest of a longer pipe is kept in a temporary file.

@@ -35,7 +35,7 @@ async function readExport(prefix, revision, signal) {
 }
 
 /**
- * Adds the marks by which `tenure import` notices a file that was cut short, as `cli/formats/export_marks.rs` defines them.
+ * Adds the marks by which `tenure import` notices a file that was cut short, as `shell/formats/export_marks.rs` defines them.
  * @param {Blob} file @param {number} total
  */
 async function addMarks(file, total) {
