@@ -86,26 +86,26 @@ async fn start_switch(route: watch::Receiver<String>) -> String {
 }
 
 impl Fleet {
-    /// With `has_logins`, the commands log in as a user with the role `reader`.
+    /// With `has_logins`, the commands log in as a user with the role `app`.
     async fn start(has_logins: bool) -> Self {
         let node = Node::start().await;
         let (shell, route) = (Shell::new(&node.url()), watch::Sender::new(node.address().to_owned()));
         let files = r#"
             echo 'echo "$HOST" >seen; exec sleep 1000' >app
             echo 'echo "$TENURE_VALUE" >seen' >handler
-            echo '{{ config("shop/").host | default("none") }}' >host.j2
+            echo '{{ config("shop/", {}).host | default("none") }}' >host.j2
             echo '{% for i in services.web %}{{ i.host }}{% endfor %}.' >web.j2"#;
         shell.run_script(files).assert_success();
         let mut fleet = Self { shell, route, readers: Vec::new(), node };
         fleet.write(1);
         if has_logins {
             fleet.run("--user root:s3cret auth enable");
-            fleet.run("--user root:s3cret role add reader --read shop/ --read services/web/");
+            fleet.run("--user root:s3cret role add app --read shop/ --read services/web/");
             for name in ["r", "f"] {
                 let rights = format!("--read services/rolling.{name}/ --write services/rolling.{name}/");
-                fleet.run(&format!("--user root:s3cret role grant reader {rights} --take-semaphore rolling.{name}"));
+                fleet.run(&format!("--user root:s3cret role grant app {rights} --take-semaphore rolling.{name}"));
             }
-            fleet.run("--user root:s3cret user add app:password --role reader");
+            fleet.run("--user root:s3cret user add app:password --role app");
         }
         let (endpoint, here) =
             (start_switch(fleet.route.subscribe()).await, fleet.shell.file_path("").display().to_string());
@@ -213,7 +213,7 @@ async fn new_store() {
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lost_rights() {
     let (mut fleet, root) = (Fleet::start(true).await, "--user root:s3cret");
-    fleet.run(&format!("{root} role revoke reader --read shop/ --read services/web/"));
+    fleet.run(&format!("{root} role revoke app --read shop/ --read services/web/"));
     write_to(&fleet.shell, root, 2);
     let find_outcome = |kind| match kind {
         Kind::Settings => Outcome::Keeps(1),
@@ -221,6 +221,6 @@ async fn lost_rights() {
         Kind::Dns => Outcome::DeliversNothing,
     };
     fleet.expect(find_outcome).await;
-    fleet.run(&format!("{root} role grant reader --read shop/ --read services/web/"));
+    fleet.run(&format!("{root} role grant app --read shop/ --read services/web/"));
     fleet.expect(|_| Outcome::Delivers(2)).await;
 }

@@ -159,6 +159,10 @@ impl Mirror {
         if let Some(outage) = &self.outage {
             return Err(outage.clone());
         }
+        // No store has this key, and a watch would refuse it. A template asks for it while another key is still unknown.
+        if *target == Target::Key(Vec::new()) {
+            return Ok(());
+        }
         let parts = match self.state.find_unread(target) {
             Some(Unread::Keys(keys)) => keys.iter().cloned().map(Target::Key).collect(),
             Some(Unread::All) | None => vec![target.clone()],

@@ -228,9 +228,10 @@ impl State {
         }
         // The store that had them knows what has become of them.
         let is_back = |origin: &Origin| origin.is_some() && *origin == now.store;
-        self.vanished.retain(|_, origin| !is_back(origin));
-        for Tracked { presence, .. } in self.targets.values_mut() {
-            if matches!(presence, Presence::Vanished(origin) if is_back(origin)) {
+        let has_services_back = self.vanished.extract_if(.., |_, origin| is_back(origin)).count() > 0;
+        for (target, Tracked { presence, .. }) in &mut self.targets {
+            let had_kept_keys = has_services_back && target.name().starts_with(SERVICES_PREFIX.as_bytes());
+            if matches!(presence, Presence::Vanished(origin) if is_back(origin) || had_kept_keys) {
                 *presence = Presence::HasKeys;
             }
         }
