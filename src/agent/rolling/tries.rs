@@ -70,6 +70,11 @@ impl Tries {
         if !self.needs_confirmation {
             return true;
         }
+        // After a loss, the holders may be dying one after the other. So all must be alive once the last try has passed.
+        if self.used > 0 && self.holders.iter().any(|holder| is_in_turn(holder.process)) {
+            self.holders.iter_mut().for_each(|holder| holder.has_confirmed = false);
+            return false;
+        }
         self.holders.iter_mut().for_each(|holder| holder.has_confirmed |= holder.process == own);
         self.holders.iter().all(|holder| holder.has_confirmed || is_in_turn(holder.process))
     }
