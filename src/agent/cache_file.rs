@@ -35,7 +35,11 @@ impl<T: Serialize + DeserializeOwned> Saved<T> {
     }
 
     pub(crate) fn save(&self, path: &Path) -> Result<(), CliError> {
-        let (text, there) = (format!("{}\n", serde_json::json!(self)), std::fs::read(path).unwrap_or_default());
+        let text = format!("{}\n", serde_json::json!(self));
+        let there = match std::fs::read(path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(|error| CliError::io(&path.display().to_string(), &error))?,
+        };
         if there == text.as_bytes() {
             return Ok(());
         }

@@ -59,7 +59,7 @@ pub struct RunArgs {
     /// repeated
     #[arg(long = "allow-variable", value_name = "NAME", value_delimiter = ',')]
     pub allowed_variables: Vec<String>,
-    /// Save the variables in this file, and start COMMAND from it if no member responds, if a prefix has lost its keys, or
+    /// Save the variables in this file, and start COMMAND from it if no member responds, if the keys have vanished, or
     /// with --rolling if a change is bad and the history is gone. Only you can read a new file
     #[arg(long, value_name = "FILE")]
     pub cache: Option<PathBuf>,

@@ -33,16 +33,16 @@ struct Intent {
     has_turn: bool,
     wants_turn: Option<bool>,
     held_by: Option<Halt>,
-    changes_record: bool,
     is_idle: bool,
 }
 
 /// The fleet's keys, as an instance follows them between two consultations of the store.
-struct Outlook {
+struct FleetMirror {
     mirror: Mirror,
     /// The revision of the record that this instance has replaced. The mirror is behind while it has that record.
     replaced_record: Option<i64>,
-    /// When to consult the store again if the mirror cannot follow it.
+    /// When to consult the store again if the mirror cannot follow it, or if only the record needs a change. That change
+    /// waits so that the instances do not all write at once, and so that one which confirms a change has outlived its pass.
     retry_at: Duration,
 }
 
@@ -239,38 +239,42 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
     async fn wait_for_start(&self) -> Version<V> {
         let Fleet { client, registry, .. } = self.fleet;
         let mirror = build_mirror(client, &registry.name().service);
-        let mut outlook = Outlook { mirror, replaced_record: None, retry_at: Duration::ZERO };
+        let mut fleet = FleetMirror { mirror, replaced_record: None, retry_at: Duration::ZERO };
         let (mut answered, mut last_stored) = (registry.answered.subscribe(), None);
         loop {
-            let (start, intent) = self.plan_intent();
-            if start.is_some() || last_stored.as_ref() != Some(&intent) {
-                if let Some(version) = self.plan_with_store(&mut outlook).await {
+            let Plan { start, record, .. } = self.plan();
+            let (intent, is_late) = (self.find_intent(), host_time() >= fleet.retry_at);
+            let is_write_due = is_late && record != self.view.borrow().record;
+            if start.is_some() || is_write_due || last_stored.as_ref() != Some(&intent) {
+                if let Some(version) = self.plan_with_store(&mut fleet).await {
                     return version;
                 }
                 // A turn that has come meanwhile has not been dealt with.
-                last_stored = Some(Intent { has_turn: intent.has_turn, ..self.plan_intent().1 });
+                last_stored = Some(Intent { has_turn: intent.has_turn, ..self.find_intent() });
             }
+            let needs_write = self.plan().record != self.view.borrow().record;
+            let until_retry = fleet.retry_at.saturating_sub(host_time());
             answered.mark_unchanged();
-            let is_idle = last_stored.as_ref().is_some_and(|stored| stored.is_idle) && outlook.mirror.is_current();
+            let is_idle = last_stored.as_ref().is_some_and(|stored| stored.is_idle) && fleet.mirror.is_current();
             tokio::select! {
                 () = self.replan.notified() => {}
+                () = sleep(until_retry), if needs_write => {}
                 // The store may have been replaced, or have lost this instance's registration.
                 _ = answered.changed() => last_stored = None,
-                is_followed = self.wait_for_fleet(&mut outlook), if !is_idle => {
+                is_followed = self.wait_for_fleet(&mut fleet), if !is_idle => {
                     last_stored.take_if(|_| !is_followed);
                 }
             }
         }
     }
 
-    fn plan_intent(&self) -> (Option<Version<V>>, Intent) {
-        let Plan { start, status, wants_turn, held_by, record, is_idle, .. } = self.plan();
-        let changes_record = record != self.view.borrow().record;
-        (start, Intent { status, has_turn: self.may_use_turn(), wants_turn, held_by, changes_record, is_idle })
+    fn find_intent(&self) -> Intent {
+        let Plan { status, wants_turn, held_by, is_idle, .. } = self.plan();
+        Intent { status, has_turn: self.may_use_turn(), wants_turn, held_by, is_idle }
     }
 
     /// Takes the fleet's next change. Returns false if the store must be consulted instead.
-    async fn wait_for_fleet(&self, Outlook { mirror, replaced_record, retry_at }: &mut Outlook) -> bool {
+    async fn wait_for_fleet(&self, FleetMirror { mirror, replaced_record, retry_at }: &mut FleetMirror) -> bool {
         if mirror.is_current() {
             mirror.wait_for_change(Duration::ZERO).await;
         }
@@ -287,12 +291,12 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         self.view.borrow().is_registered(self.fleet.registry.process)
     }
 
-    async fn plan_with_store(&self, outlook: &mut Outlook) -> Option<Version<V>> {
+    async fn plan_with_store(&self, fleet: &mut FleetMirror) -> Option<Version<V>> {
         let patience = if self.planner.borrow().is_serving() { self.fleet.args.ttl } else { STORE_PATIENCE };
-        let Ok(Ok(Plan { start, wants_turn, held_by, .. })) = timeout(patience, self.store_plan(outlook)).await else {
+        let Ok(Ok(Plan { start, wants_turn, held_by, .. })) = timeout(patience, self.store_plan(fleet)).await else {
             // The reader of the keys reports an outage.
-            outlook.mirror.list_again();
-            outlook.retry_at = host_time() + RETRY_DELAY;
+            fleet.mirror.list_again();
+            fleet.retry_at = host_time() + RETRY_DELAY;
             return self.planner.borrow().plan(&self.view.borrow(), Access::StoreIsDown, host_time()).start;
         };
         if let Some(wanted) = wants_turn {
@@ -309,12 +313,15 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             let revision = describe_revision(candidate.change.revision);
             self.fleet.note(&format!("not taking {revision}, because it failed on {instance}: {why}"));
         }
-        outlook.retry_at = host_time().saturating_add(if waits_for_others { RETRY_DELAY } else { self.fleet.args.ttl });
+        fleet.retry_at = host_time().saturating_add(if waits_for_others { RETRY_DELAY } else { self.fleet.args.ttl });
         start
     }
 
     /// Returns a plan whose status and record are stored, as far as this instance may store them.
-    async fn store_plan(&self, Outlook { mirror, replaced_record, .. }: &mut Outlook) -> Result<Plan<V>, Error> {
+    async fn store_plan(
+        &self,
+        FleetMirror { mirror, replaced_record, .. }: &mut FleetMirror,
+    ) -> Result<Plan<V>, Error> {
         let registry = &self.fleet.registry;
         loop {
             // An attempt without its registration would count as vanished.

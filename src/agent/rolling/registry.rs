@@ -30,7 +30,7 @@ pub(super) fn is_outage(error: &Error) -> bool {
 
 pub(super) fn build_mirror(client: &Client, service: &str) -> Mirror {
     // The fleet is listed again before each decision, so it does not matter which store it comes from.
-    let options = Options { is_read_once: true, ..Options::default() };
+    let options = Options { ignores_store_identity: true, ..Options::default() };
     Mirror::new(client.clone(), [Target::from_prefix(format!("{SERVICES_PREFIX}{service}/"))], options)
 }
 

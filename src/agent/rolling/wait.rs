@@ -85,7 +85,7 @@ async fn fetch_compacted_revision(client: &Client, prefix: &str) -> Result<i64, 
 }
 
 async fn find_last_revision(client: &Client, prefix: &str) -> Result<i64, CliError> {
-    let options = Options { contents: Contents::Names, is_read_once: true, ..Options::default() };
+    let options = Options { contents: Contents::Names, ignores_store_identity: true, ..Options::default() };
     let (mut mirror, target) = (Mirror::new(client.clone(), [], options), Target::from_prefix(prefix));
     mirror.read(&target).await?;
     mirror.find_last_change([&target]).await?.ok_or_else(|| {

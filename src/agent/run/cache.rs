@@ -29,7 +29,7 @@ pub(super) struct Cache<'a> {
     options: Value,
     /// What the file had at the start, or why that cannot be used.
     pub(super) saved: Result<Version<Environment>, String>,
-    /// That of the last valid read, or else of the file.
+    /// Where the last valid read was made. Until there is one, this is what the file says.
     pub(super) provenance: RefCell<Provenance>,
 }
 

@@ -94,8 +94,9 @@ struct Keys<'a> {
 impl<'a> Keys<'a> {
     fn new(session: &'a Session, args: &'a RunArgs, cache: Option<&'a Cache<'a>>) -> Self {
         let prefixes: Vec<_> = args.prefixes.iter().map(|prefix| Target::Prefix(prefix.0.clone())).collect();
-        let options = Options { is_read_once: !args.restart && cache.is_none(), ..Options::default() };
-        let provenance = cache.map(|cache| cache.provenance.borrow().clone()).unwrap_or_default();
+        let options = Options { ignores_store_identity: !args.restart && cache.is_none(), ..Options::default() };
+        let provenance =
+            cache.filter(|_| !args.fail_if_empty).map(|cache| cache.provenance.borrow().clone()).unwrap_or_default();
         let mirror = Mirror::new(session.client.clone(), prefixes.clone(), options).with_copy(&provenance, []);
         Self { session, args, cache, prefixes, mirror, need: Need::KnownPrefix, reported: None, warning: None }
     }
@@ -145,7 +146,9 @@ impl<'a> Keys<'a> {
         // The keys do not show a delete. A rollout must know of it, and it tells an overlay that was emptied from a
         // mistyped one if the cache does not say where it comes from.
         let lacks_provenance = |cache: &Cache<'_>| cache.saved.is_ok() && cache.provenance.borrow().read_at.is_none();
-        let last_change = match self.args.rollout.rolling.is_some() || self.cache.is_some_and(lacks_provenance) {
+        let last_change = match self.args.rollout.rolling.is_some()
+            || (self.cache.is_some_and(lacks_provenance) && !self.args.fail_if_empty)
+        {
             true => self.mirror.find_last_change(&self.prefixes).await?,
             false => self.mirror.state().list_all().map(|(_, entry)| entry.mod_revision).max(),
         };

@@ -5,6 +5,7 @@ use super::absent::{describe_vanished, print_absent};
 use crate::args::Discover;
 use crate::rolling::wait::wait_for_rollout;
 use crate::templates;
+use futures_util::FutureExt as _;
 use owo_colors::Style;
 use serde::Serialize;
 use tenure_client::internal::discover::{Change, Notice, Roster, list_service_prefixes};
@@ -31,8 +32,11 @@ pub async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliE
     if let Some(change) = &args.awaited_change {
         Box::pin(wait_for_rollout(&session.client, &args.services, change, args.wait)).await?;
     }
-    let options =
-        Options { keeps_services: !args.delivery.allow_empty, is_read_once: !args.watch, ..Options::default() };
+    let options = Options {
+        keeps_vanished_services: !args.delivery.allow_empty,
+        ignores_store_identity: !args.watch,
+        ..Options::default()
+    };
     let mut roster = Roster::new(session.client.clone(), &args.services, options, print_notice);
     if !args.watch {
         roster.read().await?;
@@ -40,10 +44,16 @@ pub async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliE
     }
     let (mut signals, mut is_first) = (Signals::listen_for_stop()?, true);
     loop {
-        let changes = tokio::select! {
+        let mut changes = tokio::select! {
             changes = roster.next() => changes?,
             stop = signals.next() => return Err(CliError::SilentExit(signal_exit_code(stop))),
         };
+        // A backlog costs only one whole list.
+        while mode == Mode::Json
+            && let Some(more) = roster.next().now_or_never()
+        {
+            changes.extend(more?);
+        }
         if mode != Mode::Json {
             changes
                 .iter()

@@ -126,7 +126,7 @@ impl Updater<'_> {
                 print_note(&format!("{label}: not current: {}{hint}; leaving {file} unchanged", error.message()));
             }
             (None, Some(Problem::Outage)) => print_note(&format!("{label}: the members are responding again")),
-            (None, _) => print_note(&format!("{label}: {file} is current again")),
+            (None, _) => print_note(&format!("{label}: {file} can be updated again")),
         }
         self.problem = problem;
     }

@@ -112,8 +112,12 @@ pub(super) struct Renderer<'a> {
 
 impl<'a> Renderer<'a> {
     pub(super) fn new(session: &'a Session, job: &'a RenderJob<'a>, args: &'a Delivery) -> Self {
-        let is_read_once = args.to.is_none() || args.once;
-        let options = Options { contents: Contents::MarkedValues, keeps_services: !args.allow_empty, is_read_once };
+        let ignores_store_identity = args.to.is_none() || args.once;
+        let options = Options {
+            contents: Contents::MarkedValues,
+            keeps_vanished_services: !args.allow_empty,
+            ignores_store_identity,
+        };
         Self {
             session,
             job,
@@ -524,7 +528,9 @@ impl<'a> Renderer<'a> {
         let is_broken = self.reading.targets.is_empty() && self.mirror.is_current();
         let limit = if is_broken { RETRY_DELAY } else { self.next_recheck.saturating_sub(host_time()) };
         timeout(limit, self.mirror.wait_for_change(self.args.debounce)).await.ok();
-        if host_time() >= self.next_recheck {
+        // An update writes all files of a directory, and must not give a key that has become secret its former mode.
+        let needs_marks = matches!(self.job.input, Input::Prefix(..)) && self.mirror.is_current();
+        if needs_marks || host_time() >= self.next_recheck {
             self.list_again();
         }
     }

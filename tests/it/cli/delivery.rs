@@ -131,6 +131,7 @@ fn overlay_that_has_lost_its_last_key_is_empty_but_only_in_the_same_store() {
     assert_eq!(run(&shell, &format!("put local/db/host mine >/dev/null && $TENURE {start}"), 0), "mine\n");
     assert!(run(&shell, &format!("--endpoints {} {start}", other.url()), 0).starts_with("mine\n"));
     assert_eq!(run(&shell, &format!("del local/db/host >/dev/null && $TENURE {start}"), 0), "db1\n");
+    run(&shell, &start.replace("--cache", "--fail-if-empty --cache"), 125);
     run(&shell, "del --prefix shop/ --yes", 0);
     assert!(run(&shell, start, 0).starts_with("db1\n"));
 }
@@ -221,4 +222,16 @@ fn template_follows_more_keys_than_one_watch_takes_and_the_keys_that_they_name()
         $TENURE put shop/other one; $TENURE put shop/n0 shop/other; wait_for 'last/one' out
         $TENURE put shop/other two; wait_for 'last/two' out"#;
     shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
+}
+
+#[test]
+fn next_update_protects_the_file_of_a_key_that_has_become_secret() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        $TENURE render --prefix shop/ --to conf --debounce 1ms 2>log &
+        trap "kill $!" EXIT
+        wait_for db1 conf/db/host
+        $TENURE secret add shop/db/host; $TENURE put shop/other next; wait_for next conf/other"#;
+    shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
+    assert_eq!(std::fs::metadata(shell.file_path("conf/db/host")).unwrap().mode() & 0o777, 0o600);
 }

@@ -107,6 +107,15 @@ impl Registry {
         self.provenance = Some(Provenance { empty: BTreeSet::new(), ..provenance });
     }
 
+    pub(super) fn has_vanished_service(&self) -> bool {
+        let mut names = self.provenance.iter().flat_map(|provenance| provenance.stores.keys());
+        names.any(|name| self.services.contains_key(&ServiceName::new(name)))
+    }
+
+    pub(super) fn has_listing(&self) -> bool {
+        self.provenance.is_some()
+    }
+
     /// Whether the store has answered since the start, or the cache has stood in for it.
     pub(super) fn has_started(&self) -> bool {
         self.prefixes.is_some() || !self.services.is_empty()

@@ -25,11 +25,13 @@ use tenure_env::{Clock as _, SystemClock};
 use tenure_messages::access::Caller;
 use tenure_shell::client::WHOAMI;
 use tenure_shell::client::{Client, Entry, Error, Method, Request, WatchEvent};
+use tenure_shell::output::escape_bytes;
 use tenure_shell::session::print_note;
 use tokio::time::sleep;
 
 /// How often a user who may read only some services looks for new rights. A lost right ends the watch at once.
 const RIGHTS_INTERVAL: Duration = Duration::from_secs(10);
+const _: () = assert!(WATCH_TARGETS_MAX == tenure_model::limits::WATCH_TARGETS_MAX);
 /// Each prefix of services is watched together with those of its reasons.
 const PREFIXES_PER_WATCH: usize = WATCH_TARGETS_MAX / (1 + REASON_PREFIXES.len());
 
@@ -144,7 +146,7 @@ impl Source<'_> {
     /// Returns a mirror that knows what has been published so far, or else what the cache has.
     fn build_mirror(&self, prefixes: &[String]) -> Mirror {
         let watched = prefixes.iter().cloned().chain(prefixes.iter().flat_map(|prefix| list_reason_prefixes(prefix)));
-        let options = Options { keeps_services: !self.allows_empty, ..Options::default() };
+        let options = Options { keeps_vanished_services: !self.allows_empty, ..Options::default() };
         let mirror = Mirror::new(self.client.clone(), watched.map(Target::from_prefix), options);
         let to_entry = |(key, value)| Entry { key: Some(key), value: Some(value), ..Entry::default() };
         let registry = self.registry.read();
@@ -210,7 +212,10 @@ impl Source<'_> {
                 Some(key) if event.is_put => registry.stop_keeping(&key),
                 Some(_) => {}
                 None if event.is_put => registry.put(&event.key, &event.value),
-                None if event.reason.as_deref() == Some(RESET_REASON) => registry.forget(&event.key),
+                None if event.reason.as_deref() == Some(RESET_REASON) => {
+                    print_note(&format!("dns: dropping {}, which had vanished", escape_bytes(&event.key)));
+                    registry.forget(&event.key);
+                }
                 None if is_loss_of_contact(event) => registry.record_loss(&event.key, now),
                 None => registry.remove(&event.key),
             }
@@ -219,8 +224,7 @@ impl Source<'_> {
 
     fn fall_back_to_cache(&self) {
         let mut registry = self.registry.write();
-        let Some(cache) = self.cache.filter(|_| registry.provenance.is_none() && !self.has_tried_cache.replace(true))
-        else {
+        let Some(cache) = self.cache.filter(|_| !registry.has_listing() && !self.has_tried_cache.replace(true)) else {
             return;
         };
         let path = cache.path.display();
@@ -243,6 +247,9 @@ impl Source<'_> {
         }
         match (self.is_in_outage.replace(contact.is_err()), contact) {
             (false, Err(error)) => print_note(&format!("dns: not current; answering with what is known: {error}")),
+            (true, Ok(())) if self.registry.read().has_vanished_service() => {
+                print_note("dns: the members are responding again");
+            }
             (true, Ok(())) => print_note("dns: current again"),
             _ => {}
         }

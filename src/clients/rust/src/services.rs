@@ -61,7 +61,7 @@ impl Tenure {
         freshness.confirm(Instant::now());
         let reporter = freshness.clone();
         spawn(async move {
-            let options = Options { keeps_services: true, ..Options::default() };
+            let options = Options { keeps_vanished_services: true, ..Options::default() };
             let roster = Roster::new(client, &[name], options, log_notice).with_freshness(reporter.clone());
             tokio::select! {
                 Err(error) = Box::pin(publish_instances(roster, &instances, &reporter)) => {

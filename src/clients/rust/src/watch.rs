@@ -126,16 +126,13 @@ impl IntoFuture for WatchBuilder {
 }
 
 async fn next_revision(mut follower: Follower) -> Result<Option<(Revision, Follower)>> {
-    loop {
-        let (number, is_snapshot, events) = match follower.next().await.map_err(Error::from)? {
-            Step::Listing(number, events) => (number, true, events),
-            Step::Changes(number, events) => (number, false, events),
-            Step::Probed(_) => continue,
-        };
-        let to_change = |event: WatchEvent| Change { key: event.key, value: event.is_put.then_some(event.value) };
-        let changes = events.into_iter().map(to_change).collect();
-        return Ok(Some((Revision { number, is_snapshot, changes }, follower)));
-    }
+    let (number, is_snapshot, events) = match follower.next().await.map_err(Error::from)? {
+        Step::Listing(number, events) => (number, true, events),
+        Step::Changes(number, events) => (number, false, events),
+    };
+    let to_change = |event: WatchEvent| Change { key: event.key, value: event.is_put.then_some(event.value) };
+    let changes = events.into_iter().map(to_change).collect();
+    Ok(Some((Revision { number, is_snapshot, changes }, follower)))
 }
 
 /// A stream of revisions, each once and in order.

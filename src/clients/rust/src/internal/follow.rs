@@ -53,14 +53,13 @@ pub enum Step {
     /// All keys as they are at this revision. It replaces everything that was delivered before.
     Listing(i64, Vec<WatchEvent>),
     Changes(i64, Vec<WatchEvent>),
-    /// The result of a check whether everything has been delivered.
-    Probed(Result<(), Error>),
 }
 
-/// Like `Step`, but a listing comes entry by entry, so it need not fit into memory.
+/// Unlike in a `Step`, a listing comes entry by entry, so it need not fit into memory.
 #[derive(Debug)]
 pub enum Update {
     Watched(WatchUpdate),
+    /// The result of a check whether everything has been delivered.
     Probed(Result<(), Error>),
 }
 
@@ -162,7 +161,7 @@ impl Follower {
     }
 
     /// Waits for as long as it takes to reach the cluster, instead of failing the first step.
-    pub(crate) fn be_patient(self, freshness: Freshness) -> Self {
+    pub(crate) fn with_patience(self, freshness: Freshness) -> Self {
         Self { is_patient: true, freshness, ..self }
     }
 
@@ -171,7 +170,7 @@ impl Follower {
         let request = Request::new(Method::Get, "/v1/watch").flag("initial", plan.initial);
         let request = request.with(plan.parameter, &plan.target);
         let mut follower =
-            Self::from_request(client, request, &plan.target, plan.after).be_patient(Freshness::default());
+            Self::from_request(client, request, &plan.target, plan.after).with_patience(Freshness::default());
         let opened = follower.connect(Patience::for_timeout(timeout)).await;
         if let Some(error) = opened.as_ref().err().filter(|error| error.is_transient()) {
             follower.freshness.record_attempt(Some(error));
@@ -206,6 +205,11 @@ impl Follower {
         self.watch.connection_count()
     }
 
+    /// Whether the last probe has succeeded.
+    pub(crate) fn can_read(&self) -> bool {
+        !self.has_probe_failed
+    }
+
     /// Takes the error that last broke the connection.
     pub fn take_disconnect_error(&mut self) -> Option<Error> {
         self.watch.take_disconnect_error()
@@ -214,10 +218,7 @@ impl Follower {
     /// Returns the next step. It retries forever, except after an error that a retry cannot fix. Cancel safe.
     pub async fn next(&mut self) -> Result<Step, Error> {
         loop {
-            let update = match self.next_update().await? {
-                Update::Watched(update) => update,
-                Update::Probed(result) => return Ok(Step::Probed(result)),
-            };
+            let Update::Watched(update) = self.next_update().await? else { continue };
             if self.listing_connection != self.watch.connection_count() {
                 self.listing_connection = self.watch.connection_count();
                 self.listing.clear();

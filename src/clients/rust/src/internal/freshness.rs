@@ -12,11 +12,13 @@ pub(crate) struct Contact {
     /// The reader has kept an older value, so later confirmations do not count.
     is_rejecting: bool,
     is_in_outage: bool,
+    /// Whether the reader's last listing has been confirmed.
+    is_confirmed: bool,
 }
 
 impl Contact {
     pub(crate) fn is_current(self) -> bool {
-        self.is_connected && !self.is_rejecting && self.confirmed_at.is_some()
+        self.is_connected && !self.is_rejecting && self.is_confirmed
     }
 }
 
@@ -41,11 +43,14 @@ impl Freshness {
 
     /// Records that the reader's value is invalid until a new listing is confirmed.
     pub(crate) fn record_reset(&self) {
-        self.change(|contact| contact.is_connected = false);
+        self.change(|contact| (contact.is_connected, contact.is_confirmed) = (false, false));
     }
 
     pub(crate) fn confirm(&self, at: Instant) {
-        self.change(|contact| contact.confirmed_at = contact.confirmed_at.max((!contact.is_rejecting).then_some(at)));
+        self.change(|contact| {
+            contact.is_confirmed = true;
+            contact.confirmed_at = contact.confirmed_at.max((!contact.is_rejecting).then_some(at));
+        });
     }
 
     pub(crate) fn set_rejecting(&self, is_rejecting: bool) {

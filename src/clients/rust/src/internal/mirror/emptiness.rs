@@ -95,7 +95,9 @@ impl State {
         needs: impl IntoIterator<Item = (&'a Target, Need)>,
     ) -> Result<(), Emptiness<'a>> {
         let mut has_keys = false;
-        // What applies if no target has keys. The target that has lost its keys last decides.
+        // What applies if no target has keys. The one that has lost its keys last decides, so a service's last instance
+        // can leave a file whose optional prefix was emptied earlier. A target that never had keys ranks before all
+        // others, and one that has vanished with its store after them.
         let (mut verdict, mut decided_at) = (Ok(()), None);
         for (target, need) in needs {
             let (at, outcome) = match (self.find_presence(target), need) {

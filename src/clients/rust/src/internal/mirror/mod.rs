@@ -28,6 +28,10 @@ use tokio::time::{sleep, timeout};
 pub const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Changes that keep coming delay a reader by at most this many debounce periods.
 const DEBOUNCE_PERIODS_MAX: u32 = 10;
+/// Events that come closer together than this may be a backlog, whose early states are out of date.
+const BACKLOG_GAP: Duration = Duration::from_millis(5);
+/// If a backlog takes longer than this, a listing is the quicker way to the newest state.
+const BACKLOG_TIME_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
@@ -68,9 +72,9 @@ pub enum Contents {
 pub struct Options {
     pub contents: Contents,
     /// Whether a service keeps its instances if another store lacks it, until one registers.
-    pub keeps_services: bool,
-    /// Whether the keys are only read once, so that it does not matter which store they come from.
-    pub is_read_once: bool,
+    pub keeps_vanished_services: bool,
+    /// Saves a request, for a reader that does not compare one listing with the next.
+    pub ignores_store_identity: bool,
 }
 
 #[derive(Debug)]
@@ -86,9 +90,11 @@ pub enum Update {
 pub struct Mirror {
     client: Client,
     state: State,
-    is_read_once: bool,
+    ignores_store_identity: bool,
     /// Whether `read` has fixed the state's revision, so that the watch continues from there.
-    is_listed: bool,
+    has_read_revision: bool,
+    /// Whether a change has been applied since the last `read`, so that a cancelled wait does not lose it.
+    has_unread_change: bool,
     follower: Option<Box<Follower>>,
     /// If this is set, the watch waits for the cluster to confirm its first listing, and reports here.
     freshness: Option<Freshness>,
@@ -98,17 +104,26 @@ pub struct Mirror {
 
 impl Mirror {
     pub fn new(client: Client, targets: impl IntoIterator<Item = Target>, options: Options) -> Self {
-        let mut state = State::new(options.contents, options.keeps_services);
+        let mut state = State::new(options.contents, options.keeps_vanished_services);
         targets.into_iter().for_each(|target| state.add_target(target));
-        let is_read_once = options.is_read_once;
-        Self { client, state, is_read_once, is_listed: false, follower: None, freshness: None, outage: None }
+        let ignores_store_identity = options.ignores_store_identity;
+        Self {
+            client,
+            state,
+            ignores_store_identity,
+            has_read_revision: false,
+            has_unread_change: false,
+            follower: None,
+            freshness: None,
+            outage: None,
+        }
     }
 
     /// Makes `read` return the keys of an earlier revision.
     #[must_use]
     pub fn at_revision(mut self, revision: i64) -> Self {
         self.state.move_to(Position { revision, store: None });
-        Self { is_listed: true, ..self }
+        Self { has_read_revision: true, ..self }
     }
 
     /// Takes a saved copy for the state before the first listing. It needs entries only for services that it may keep.
@@ -127,10 +142,10 @@ impl Mirror {
         &self.state
     }
 
-    /// Whether the keys have been read, and nothing has cast doubt on them since.
+    /// Whether `read` has listed the keys, and nothing has cast doubt on them since. `next` reports that in its updates.
     #[must_use]
     pub fn is_current(&self) -> bool {
-        self.is_listed && self.outage.is_none()
+        self.has_read_revision && self.outage.is_none()
     }
 
     /// This is false after an error of `next`.
@@ -144,7 +159,7 @@ impl Mirror {
 
     /// Makes the next `read` start over at the cluster's newest revision.
     pub fn list_again(&mut self) {
-        (self.is_listed, self.follower, self.outage) = (false, None, None);
+        (self.has_read_revision, self.follower, self.outage) = (false, None, None);
         self.state.mark_all_unread();
     }
 
@@ -156,6 +171,7 @@ impl Mirror {
 
     /// Adds the target if it is new, and fetches what the state lacks of it. Fails if the state is not current.
     pub async fn read(&mut self, target: &Target) -> Result<(), Error> {
+        self.has_unread_change = false;
         if let Some(outage) = &self.outage {
             return Err(outage.clone());
         }
@@ -185,12 +201,15 @@ impl Mirror {
     }
 
     async fn read_part(&mut self, part: &Target) -> Result<(), Error> {
-        let asked = self.is_listed.then(|| self.state.revision());
+        let asked = self.has_read_revision.then(|| self.state.revision());
         let (revision, entries) = requests::list(&self.client, part, asked, self.state.contents).await?;
-        if !self.is_listed {
-            let store = if self.is_read_once { None } else { requests::fetch_store(&self.client, part).await? };
+        if !self.has_read_revision {
+            let store =
+                if self.ignores_store_identity { None } else { requests::fetch_store(&self.client, part).await? };
+            // If the identity is unknown for now, a later listing or watch is compared with the last known one.
+            let store = store.or_else(|| self.state.position()?.store.clone());
             self.state.move_to(Position { revision, store });
-            self.is_listed = true;
+            self.has_read_revision = true;
         }
         self.state.replace(part, entries.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect());
         Ok(())
@@ -214,25 +233,48 @@ impl Mirror {
     /// Returns when it is worth reading again: a burst of changes has ended, an outage has begun or ended, or it is
     /// time to retry. Cancel safe.
     pub async fn wait_for_change(&mut self, debounce: Duration) {
-        if self.is_listed && self.wait_for_news().await {
-            let settle = async { while timeout(debounce, self.wait_for_news()).await == Ok(true) {} };
-            timeout(debounce.saturating_mul(DEBOUNCE_PERIODS_MAX), settle).await.ok();
-        } else if !self.is_listed {
+        if self.has_read_revision && (self.has_unread_change || self.wait_for_news().await) {
+            let limit = debounce.saturating_mul(DEBOUNCE_PERIODS_MAX);
+            let has_settled = debounce >= BACKLOG_GAP && self.wait_for_pause(debounce, limit).await;
+            if !has_settled && !self.wait_for_pause(BACKLOG_GAP, BACKLOG_TIME_MAX).await {
+                self.list_again();
+            }
+            self.has_unread_change = false;
+        } else if !self.has_read_revision {
             // Without a watch, this amounts to polling. The next read reports the error, if it lasts.
             sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Applies changes until there has been none for `pause`. Returns false if that takes longer than `limit`.
+    async fn wait_for_pause(&mut self, pause: Duration, limit: Duration) -> bool {
+        timeout(limit, async { while timeout(pause, self.wait_for_news()).await == Ok(true) {} }).await.is_ok()
     }
 
     /// Returns whether the news is a change.
     async fn wait_for_news(&mut self) -> bool {
         let was_current = self.is_current();
         loop {
-            match self.next().await {
-                Ok(Update::Changed(_) | Update::Listed(_)) => return true,
-                Ok(Update::Probed(Err(error))) if !error.is_transient() => self.list_again(),
-                Ok(Update::Probed(_)) | Err(_) => {}
+            let update = self.next().await;
+            // A store that was set back to a copy keeps its identity, and may have passed our revision meanwhile.
+            if update.is_ok() && self.follower.as_ref().is_some_and(|follower| follower.connection_count() > 1) {
+                self.list_again();
+                return false;
             }
-            if !self.is_listed || self.is_current() != was_current {
+            match update {
+                Ok(Update::Changed(_) | Update::Listed(_)) => {
+                    self.has_unread_change = true;
+                    return true;
+                }
+                // If only the watch fails, reads can go on without it.
+                Ok(Update::Probed(Err(error))) => {
+                    if !error.is_transient() || self.follower.as_deref().is_some_and(Follower::can_read) {
+                        self.list_again();
+                    }
+                }
+                Ok(Update::Probed(Ok(()))) | Err(_) => {}
+            }
+            if !self.has_read_revision || self.is_current() != was_current {
                 return false;
             }
         }
@@ -278,18 +320,18 @@ impl Mirror {
     fn open_watch(&self) -> Follower {
         let targets = self.state.targets();
         // Only `read` can fetch the values that a watch on a common prefix leaves out.
-        let watched = if self.is_listed { requests::choose_watched(targets) } else { targets.cloned().collect() };
+        let mut watched =
+            if self.has_read_revision { requests::choose_watched(targets) } else { targets.cloned().collect() };
+        // The follower probes the first, and a refusal names it, so it should be one that the user knows.
+        watched.sort_by_key(|target| target.name().starts_with(b"_"));
         let has_values = self.state.contents == Contents::Values && watched.len() == self.state.targets().len();
         let request = watched.iter().fold(Request::new(Method::Get, "/v1/watch"), requests::add_target);
         let request = request.with_optional_param("values", (!has_values).then_some(false));
-        // The follower reads this key to learn the cluster's revision.
-        let first = watched.iter().map(Target::name).min_by_key(|name| name.starts_with(b"_")).unwrap_or_default();
-        let client = self.client.clone();
-        match (self.state.position().filter(|_| self.is_listed), &self.freshness) {
+        let (client, first) = (self.client.clone(), watched.first().map_or(&[][..], Target::name));
+        match (self.state.position().filter(|_| self.has_read_revision), &self.freshness) {
             (Some(position), _) => Follower::from_position(client, request, first, position.clone()),
-            (None, Some(freshness)) => {
-                Follower::from_request(client, request.flag("initial", true), first, None).be_patient(freshness.clone())
-            }
+            (None, Some(freshness)) => Follower::from_request(client, request.flag("initial", true), first, None)
+                .with_patience(freshness.clone()),
             (None, None) => Follower::from_request(client, request.flag("initial", true), first, None),
         }
     }

@@ -63,11 +63,12 @@ pub(super) async fn list(
 /// Asks for the store's identity, which only a watch reports.
 pub(super) async fn fetch_store(client: &Client, target: &Target) -> Result<Option<Arc<str>>, Error> {
     let request = add_target(Request::new(Method::Get, "/v1/watch"), target).with("values", "false");
-    match client.send(&request.with("wait", "1ms")).await {
+    // Unlike `send`, this does not wait for a free watch.
+    match client.open_stream(&request.with("wait", "1ms")).await {
         Ok(answer) => Ok(answer.header("tenure-store").map(Into::into)),
-        // A limit on watches must not stop the updates.
-        Err(error) if error.has_code("throttled") => Ok(None),
-        Err(error) => Err(error),
+        Err(error) if error.is_transient() && !error.has_code("throttled") => Err(error),
+        // A limit on watches, or a proxy that refuses them, must not stop the updates.
+        Err(_) => Ok(None),
     }
 }
 

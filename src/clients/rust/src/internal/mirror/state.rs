@@ -31,7 +31,8 @@ pub struct Provenance {
     /// The targets that had no keys.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub empty: BTreeSet<String>,
-    /// The services that come from another store than `read_at`, each with the identity of its own.
+    /// The services that come from another store than `read_at`, each with the identity of its own. That is empty if
+    /// the store was only set back.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub stores: BTreeMap<String, String>,
 }
@@ -57,7 +58,7 @@ struct Tracked {
 #[derive(Debug, Default)]
 pub struct State {
     pub(super) contents: Contents,
-    keeps_services: bool,
+    keeps_vanished_services: bool,
     position: Option<Position>,
     entries: Entries,
     targets: BTreeMap<Target, Tracked>,
@@ -81,8 +82,8 @@ fn select<'a>(entries: &'a Entries, target: &Target) -> impl Iterator<Item = (&'
 
 impl State {
     #[must_use]
-    pub fn new(contents: Contents, keeps_services: bool) -> Self {
-        Self { contents, keeps_services, ..Self::default() }
+    pub fn new(contents: Contents, keeps_vanished_services: bool) -> Self {
+        Self { contents, keeps_vanished_services, ..Self::default() }
     }
 
     /// Returns `None` before the first listing, unless there is a copy.
@@ -122,11 +123,12 @@ impl State {
     #[must_use]
     pub fn to_provenance(&self) -> Provenance {
         let empty = self.targets.iter().filter(|(_, tracked)| tracked.presence != Presence::HasKeys);
-        let to_store = |(name, origin): (&String, &Origin)| Some((name.clone(), origin.as_deref()?.to_owned()));
+        let to_store =
+            |(name, origin): (&String, &Origin)| (name.clone(), origin.as_deref().unwrap_or_default().to_owned());
         Provenance {
             read_at: self.position.clone().filter(|position| position.store.is_some()),
             empty: empty.map(|(target, _)| String::from_utf8_lossy(target.name()).into_owned()).collect(),
-            stores: self.vanished.iter().filter_map(to_store).collect(),
+            stores: self.vanished.iter().map(to_store).collect(),
         }
     }
 
@@ -138,8 +140,9 @@ impl State {
         }
         let entries = entries.into_iter().map(|entry| (entry.key_bytes(), entry.into()));
         self.entries = entries.filter(|(key, _)| self.is_covered(key)).collect();
-        let stores = provenance.stores.iter().filter(|_| self.keeps_services);
-        self.vanished = stores.map(|(name, store)| (name.clone(), Some(store.as_str().into()))).collect();
+        let stores = provenance.stores.iter().filter(|_| self.keeps_vanished_services);
+        self.vanished =
+            stores.map(|(name, store)| (name.clone(), (!store.is_empty()).then(|| store.as_str().into()))).collect();
         self.forget_empty_services();
     }
 
@@ -222,7 +225,9 @@ impl State {
                 tracked.presence.vanish(&origin);
                 tracked.last_change = None;
             }
-            for service in self.entries.keys().filter(|_| self.keeps_services).filter_map(|key| find_service(key)) {
+            for service in
+                self.entries.keys().filter(|_| self.keeps_vanished_services).filter_map(|key| find_service(key))
+            {
                 self.vanished.entry(service).or_insert_with(|| origin.clone());
             }
         }
@@ -230,6 +235,7 @@ impl State {
         let is_back = |origin: &Origin| origin.is_some() && *origin == now.store;
         let has_services_back = self.vanished.extract_if(.., |_, origin| is_back(origin)).count() > 0;
         for (target, Tracked { presence, .. }) in &mut self.targets {
+            // Such a target has just been marked with the store in between, where it only had the kept instances.
             let had_kept_keys = has_services_back && target.name().starts_with(SERVICES_PREFIX.as_bytes());
             if matches!(presence, Presence::Vanished(origin) if is_back(origin) || had_kept_keys) {
                 *presence = Presence::HasKeys;
@@ -241,7 +247,8 @@ impl State {
     /// Replaces the keys in `range` with those of a listing. Returns the keys that are gone.
     pub(super) fn replace(&mut self, range: &Target, listed: Entries) -> Vec<Vec<u8>> {
         let newest_write = |entries: &Entries| select(entries, range).map(|(_, entry)| entry.mod_revision).max();
-        // Keys get older through a delete, which the history then shows, or through a restore.
+        // Keys get older through a restore, after which no remembered revision holds, or through a delete, which the
+        // history will show again.
         if newest_write(&listed) < newest_write(&self.entries) {
             self.targets.values_mut().for_each(|tracked| (tracked.last_change, tracked.has_history) = (None, false));
         }
@@ -350,6 +357,7 @@ impl State {
         if self.contents == Contents::Names {
             return Arc::clone(&self.blank);
         }
+        // The follower has parsed this line already. An entry without a value would make `read` fetch the key.
         Arc::new(Entry { mod_revision: event.revision, ..serde_json::from_slice(&event.line).unwrap_or_default() })
     }
 }

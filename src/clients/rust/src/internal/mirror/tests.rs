@@ -113,6 +113,7 @@ fn service_that_another_store_lacks_keeps_its_instances_until_one_registers() {
         ("store second; list", "", all),
         ("back; list; later; list", "", all),
         ("store second; list; restart; list", "", all),
+        ("back; list; restart; later; list", "", all),
         ("store second; list services/b/2", "services/b/1", "services/a/1 services/a/2 services/b/2"),
         ("store second; list; put services/a/2", "services/a/1", "services/a/2 services/b/1"),
         ("store second; list; put services/a/3; del services/a/3", "", "services/b/1"),
