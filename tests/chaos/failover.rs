@@ -15,8 +15,10 @@ use tenure_test_support::proxy::LinkRule;
 use tenure_test_support::strace::Injection;
 use tenure_test_support::wait::check_duration;
 
-/// How long writes may stall after the leader has died.
+/// How long writes may stall after a fault of the leader.
 const FAILOVER_STALL_MAX: Duration = Duration::from_millis(500);
+/// Followers suspect a leader early only once they know its link, and only if no deposed one has just answered them.
+const CALM: Duration = Duration::from_secs(2);
 const TRANSFER_STALL_MAX: Duration = Duration::from_millis(50);
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
@@ -154,6 +156,7 @@ fn assert_writes_resume<T>(what: &str, stall_max: Duration, fault: impl Fn(&mut 
     let mut times = Vec::new();
     for round in 0..rounds {
         let ((leader, term), tag) = (fleet.wait_for_leader(), format!("lost/{round}"));
+        std::thread::sleep(CALM);
         let writers = Writers::start(&fleet.view, 6, &tag);
         writers.wait_for_more_writes(30);
         let began = Instant::now();
@@ -161,6 +164,7 @@ fn assert_writes_resume<T>(what: &str, stall_max: Duration, fault: impl Fn(&mut 
         writers.wait_for_more_writes(30);
         let resumed = Instant::now();
 
+        std::thread::sleep(CALM);
         drop(lasting);
         fleet.net.heal();
         if fleet.is_running(leader) {
@@ -196,9 +200,8 @@ fn writes_resume_soon_after_the_leader_is_killed() {
 #[test]
 #[ignore = "timed: `.ci/run timed` runs it"]
 fn writes_resume_soon_after_the_leader_falls_silent() {
-    let stall_max = Duration::from_millis(1_500);
-    assert_writes_resume("the leader is paused", stall_max, |fleet, leader| fleet.pause(leader));
-    assert_writes_resume("the leader is cut off", stall_max, |fleet, leader| {
+    assert_writes_resume("the leader is paused", FAILOVER_STALL_MAX, |fleet, leader| fleet.pause(leader));
+    assert_writes_resume("the leader is cut off", FAILOVER_STALL_MAX, |fleet, leader| {
         // Member numbers start at 1.
         fleet.net.isolate(fleet.member_number(leader), fleet.member_count() + 1);
     });
@@ -221,7 +224,7 @@ fn writes_resume_soon_with_slow_and_hanging_disks() {
         return report_skipped("slow and hanging disks", &why);
     }
     drop(machine);
-    assert_writes_resume("the leader's disk hangs", Duration::from_secs(2), |fleet, leader| {
+    assert_writes_resume("the leader's disk hangs", FAILOVER_STALL_MAX, |fleet, leader| {
         delay_flushes(fleet, leader, "30s").unwrap()
     });
     assert_writes_resume("flushes take 250 ms, and the leader is killed", Duration::from_secs(3), |fleet, leader| {

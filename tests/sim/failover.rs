@@ -36,6 +36,7 @@ enum Nuisance {
 enum Loss {
     Killed,
     Paused,
+    DiskHangs,
     Isolated,
     /// Of five members, one follower stays on the leader's side.
     Split,
@@ -46,7 +47,8 @@ enum Loss {
 
 const NUISANCES: [Nuisance; 4] =
     [Nuisance::FollowerStalls, Nuisance::LinkIsRejected, Nuisance::LeadersProxyRestarts, Nuisance::AllProxiesRestart];
-const LOSSES: [Loss; 6] = [Loss::Killed, Loss::Paused, Loss::Isolated, Loss::Split, Loss::AllRestart, Loss::Churn];
+const LOSSES: [Loss; 7] =
+    [Loss::Killed, Loss::Paused, Loss::DiskHangs, Loss::Isolated, Loss::Split, Loss::AllRestart, Loss::Churn];
 
 struct Run {
     world: World,
@@ -195,6 +197,15 @@ impl Run {
             Paused => {
                 self.world.pause(leader, u64::MAX);
                 SILENCE_US
+            }
+            DiskHangs => {
+                let RunParameters { sync_us, delay_us, tick_us, .. } = self.world.swarm();
+                // The leader gives its disk three times as long as the followers may take for a write in their queue.
+                // A write that is on its way then waits for it.
+                let detection_us = 400_000 + SILENCE_US + 3 * (2 * sync_us.1 + 4 * (delay_us.1 + tick_us));
+                let until_us = self.world.now_us() + detection_us + self.recovery_us();
+                self.world.hang_disk(leader, until_us);
+                detection_us
             }
             Isolated | Split => {
                 let (near, far) = followers.split_at(usize::from(loss == Split));

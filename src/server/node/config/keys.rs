@@ -239,8 +239,9 @@ pub const KEYS: &[KeyDef] = &[
         "election-timeout",
         "MIN..MAX",
         "300ms..600ms",
-        "A follower starts an election when the leader has been silent for MIN + MAX, or at once if the leader's \
-         process has died. A failed election is repeated after MAX, and after a longer wait each time",
+        "A follower starts an election when the leader has been silent for between MIN and MIN + MAX, depending on \
+         how steady its heartbeats were, or at once if the leader's process has died. If you raise this, it always \
+         waits for MIN + MAX. A failed election is repeated after MAX, and after a longer wait each time",
     ),
     key(
         "max-concurrent-streams",

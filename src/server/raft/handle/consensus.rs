@@ -25,6 +25,7 @@ use crate::link::agreement::Agreement;
 use crate::link::leader_contact::LeaderContact;
 use crate::link::network::Network;
 use crate::link::server_changes::watch_server_changes;
+use crate::link::suspicion::Suspicion;
 use crate::link::{ClusterClocks, Link, stall};
 use crate::log::store::LogStore;
 use crate::proposals::batcher::Batcher;
@@ -223,6 +224,8 @@ impl Consensus {
             log,
             transport,
             leader_contact: Arc::new(heard),
+            suspicion: Mutex::new(Suspicion::new(&options)),
+            election_min: options.election_min,
             election_max: options.election_max,
             has_lost_quorum: AtomicBool::new(false),
             elected: Mutex::default(),
@@ -299,6 +302,7 @@ impl Consensus {
         let leadership = Arc::new(Leadership::new(replica.clone(), roster.clone(), leading));
         let elections = Arc::new(Elections::new(replica.clone(), roster.clone()));
         replica.request_tasks.spawn_until_stop("elections", elections.clone().run());
+        tasks.spawn_until_stop("slow disk", leadership::slow_disk::run(replica.clone(), leadership.clone()));
         let reachability = Arc::new(Reachability::new(replica.clone(), roster.clone(), leadership.clone()));
         tasks.spawn_until_stop("reachability", reachability.clone().run());
         let membership = Arc::new(Membership::new(replica.clone(), roster.clone(), leadership.clone()));

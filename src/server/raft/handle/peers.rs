@@ -19,12 +19,12 @@ use crate::state::restored::RestoreTarget;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
-use openraft::Snapshot;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendError};
+use openraft::{Instant as _, Snapshot};
 use serde::Serialize;
 use std::time::Duration;
-use tenure_model::{Failure, Outcome, Why, codec};
+use tenure_model::{Failure, Outcome, Why, codec, to_millis};
 use tokio::sync::oneshot;
 
 /// Answers the requests of other members.
@@ -63,6 +63,7 @@ impl Responder<'_> {
             }
             Call::TransferLeader(transfer) => {
                 consensus.leader().record_transfer_offer();
+                replica.link.suspicion.lock().record_transfer();
                 encode_response(
                     &replica.link.raft.handle_transfer_leader(transfer).await.map_err(to_transport_error)?.to_wire(),
                 )
@@ -117,6 +118,10 @@ impl Responder<'_> {
             Call::ListLinks { missed } => {
                 encode_response(&Box::pin(consensus.reachability().list_links(&missed)).await)
             }
+            Call::FlushDelay => {
+                let oldest = replica.link.log.flush_tracker().find_oldest_unflushed();
+                encode_response(&oldest.map(|entry| to_millis(entry.submitted_at.elapsed())))
+            }
             Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
     }
@@ -128,7 +133,11 @@ impl Responder<'_> {
         let replica = self.0.replica();
         // Read this first, because the entries may come back before Raft's response is looked at.
         let lost_up_to = replica.health.get().lost_up_to();
+        let term = beat.vote.leader_id.term;
         let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
+            replica.link.suspicion.lock().record_heartbeat(term, replica.clock().monotonic());
+        }
         match response {
             Ok(_) => replica.link.leader_contact.record(),
             // A heartbeat names an entry that this member has acknowledged, so a conflict means that its disk has lost

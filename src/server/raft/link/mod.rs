@@ -7,19 +7,23 @@ mod install;
 pub(super) mod leader_contact;
 pub(super) mod network;
 pub(super) mod read_index;
+mod replaced_leader;
 pub(super) mod send_snapshot;
 pub(super) mod server_changes;
 pub(super) mod stall;
+pub(super) mod suspicion;
 pub(super) mod transfer;
 
 use crate::link::agreement::Agreement;
 use crate::link::commit_notices::CommitNotices;
 use crate::link::leader_contact::LeaderContact;
 use crate::link::stall::TransferLeadership;
+use crate::link::suspicion::Suspicion;
 use crate::log::store::LogStore;
 use crate::proposals::answer::ProposalResult;
 use crate::proposals::batcher::{self, Route};
 use crate::proposals::log_clock::{AppliedTime, ClockOffset};
+use crate::proposals::queue::InFlightGuard;
 use crate::protocol::message::{Call, Forwarded};
 use crate::protocol::transport::{Lane, Peer, Transport, TransportError, to_transport_error};
 use crate::protocol::types::{Callback, LogBatch, MemberId, Membership, Types};
@@ -44,8 +48,6 @@ use tenure_model::{Failure, Outcome, Why, codec};
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
 /// term waits for these responses.
 const WALL_CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a replaced leader may take to answer a call, after this member has applied its successor's first entry.
-const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(50);
 
 pub(crate) struct Link {
     pub id: MemberId,
@@ -59,6 +61,8 @@ pub(crate) struct Link {
     pub log: LogStore,
     pub transport: Arc<dyn Transport>,
     pub(crate) leader_contact: Arc<LeaderContact>,
+    pub(crate) suspicion: Mutex<Suspicion>,
+    pub election_min: Duration,
     pub election_max: Duration,
     /// Set while this member leads but is not a confirmed leader. Responses read this, because `find_leader` costs more.
     pub(crate) has_lost_quorum: AtomicBool,
@@ -183,26 +187,11 @@ impl Link {
         codec::decode("peer's answer", &answer).map_err(to_transport_error)
     }
 
-    /// Waits for a call to the current leader. Returns `None` if that leader is replaced and does not answer, because it
-    /// hangs or is cut off. The call may still have taken effect.
-    pub(crate) async fn run_until_leader_is_replaced<T>(&self, call: impl Future<Output = T>) -> Option<T> {
-        let (contact, term) = (&self.leader_contact, self.term());
-        let replaced = async {
-            // A leader that has handed over is healthy and will answer, so wait until an election timeout after it was
-            // last heard.
-            tokio::time::sleep(self.election_max.saturating_sub(contact.elapsed().unwrap_or_default())).await;
-            let mut progress = self.applier.watch_progress();
-            drop(progress.wait_for(|progress| progress.applied.is_some_and(|at| at.term > term)).await);
-            // A long command counts as applied when it starts, and may take longer on the old leader than here.
-            let began = contact.clock.monotonic();
-            self.applier.wait_for_long_commands().await;
-            tokio::time::sleep(REPLACED_LEADER_GRACE + contact.clock.monotonic().saturating_sub(began)).await;
-        };
-        tokio::select! {
-            biased;
-            answer = call => Some(answer),
-            () = replaced => None,
-        }
+    /// Returns the silence after which the present leader is suspected.
+    pub(crate) fn find_silence_limit(&self) -> Duration {
+        let contact = &self.leader_contact;
+        let is_disconnected = contact.is_disconnected();
+        self.suspicion.lock().find_silence_limit(contact.clock.monotonic(), is_disconnected)
     }
 
     /// Like `call`, but a call that was never sent fails as not proposed, and one whose response was lost as unknown.
@@ -280,11 +269,9 @@ impl batcher::Log for Link {
         to: Peer,
         batch: Vec<Forwarded>,
         timeout: Duration,
+        flight: &mut InFlightGuard,
     ) -> Result<Vec<ProposalResult>, TransportError> {
-        let call = Call::Propose(batch);
-        // The batch holds one of very few slots, so all later writes through this member wait for it.
-        let answer = self.run_until_leader_is_replaced(self.call(to, Lane::Append, &call, timeout)).await;
-        answer.unwrap_or_else(|| Err(to_transport_error("the leader was replaced")))
+        self.forward_until_leader_is_replaced(to, batch, timeout, flight).await
     }
 }
 

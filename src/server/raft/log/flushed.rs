@@ -5,7 +5,11 @@
 //! here. Invariant: the flushed index never covers an entry that this disk does not hold, even if the log is truncated
 //! and new entries reuse the indexes while the old ones are still being written.
 
+use crate::protocol::types::Types;
+use openraft::alias::InstantOf;
+use openraft::type_config::TypeConfigExt as _;
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 use tokio::sync::watch;
 
 #[derive(Debug)]
@@ -21,26 +25,40 @@ struct Submitted {
     generation: u64,
     /// The first index that has not been submitted to the log.
     next: u64,
+    /// For each write that is not flushed, the index after its last entry, and when it was submitted.
+    writes: VecDeque<(u64, InstantOf<Types>)>,
+}
+
+/// An entry that has been submitted to the log, and is not durable yet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Unflushed {
+    pub(crate) index: u64,
+    pub(crate) submitted_at: InstantOf<Types>,
 }
 
 impl FlushTracker {
     pub(crate) fn new(next: u64) -> Self {
-        Self { submitted: Mutex::new(Submitted { generation: 0, next }), first_unflushed: watch::Sender::new(next) }
+        let submitted = Submitted { generation: 0, next, writes: VecDeque::new() };
+        Self { submitted: Mutex::new(submitted), first_unflushed: watch::Sender::new(next) }
     }
 
     /// Records that the entries before index `next` were submitted to the log. Returns the generation to pass to
     /// `record_flushed`.
     pub(crate) fn record_submitted(&self, next: u64) -> u64 {
         let mut written = self.submitted.lock();
-        written.next = next.max(written.next);
+        if next > written.next {
+            written.next = next;
+            written.writes.push_back((next, Types::now()));
+        }
         written.generation
     }
 
     /// Records that all entries before index `next` are durable. Ignored if `generation` is out of date.
     pub(crate) fn record_flushed(&self, generation: u64, next: u64) {
-        let written = self.submitted.lock();
+        let mut written = self.submitted.lock();
         // After a truncation, these indexes may belong to new entries that are not on disk yet.
         if written.generation == generation {
+            while written.writes.pop_front_if(|(end, _)| *end <= next).is_some() {}
             self.first_unflushed.send_if_modified(|unflushed| {
                 let higher = next > *unflushed;
                 *unflushed = next.max(*unflushed);
@@ -53,6 +71,7 @@ impl FlushTracker {
     pub(crate) fn record_truncation(&self, next: u64) -> u64 {
         let mut written = self.submitted.lock();
         written.generation += 1;
+        written.writes.clear();
         written.next = next.min(written.next);
         self.first_unflushed.send_if_modified(|unflushed| {
             let lower = next < *unflushed;
@@ -60,6 +79,11 @@ impl FlushTracker {
             lower
         });
         written.generation
+    }
+
+    /// Returns the last entry of the oldest write that is not flushed.
+    pub(crate) fn find_oldest_unflushed(&self) -> Option<Unflushed> {
+        self.submitted.lock().writes.front().map(|&(next, submitted_at)| Unflushed { index: next - 1, submitted_at })
     }
 
     /// Waits until everything that was appended before the call is durable.

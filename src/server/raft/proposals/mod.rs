@@ -4,5 +4,5 @@ pub(super) mod answer;
 pub(super) mod batcher;
 mod fair_queue;
 pub(super) mod log_clock;
-mod queue;
+pub(super) mod queue;
 pub(crate) mod timekeeper;

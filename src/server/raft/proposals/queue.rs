@@ -6,8 +6,8 @@
 //! first yields to other tasks a few times, because callers that were just answered often propose again. A push wakes
 //! the batcher only if it makes a batch ready.
 //!
-//! Invariants: the queue is bounded; at most two ordinary batches and one long command are in flight; proposals that
-//! are left at shutdown fail when they are dropped.
+//! Invariants: the queue is bounded; at most two ordinary batches and one long command are in flight, besides those
+//! that wait for a replaced leader; proposals that are left at shutdown fail when they are dropped.
 
 use crate::proposals::fair_queue::{FairQueue, QueuedProposal};
 use parking_lot::Mutex;
@@ -118,8 +118,8 @@ impl Queue {
                     && (turns >= BATCHING_YIELDS || !state.is_next_batch_small())
                     && let Some(items) = state.take_batch()
                 {
-                    let flight =
-                        InFlightGuard { queue: self.clone(), proposals: items.len(), is_long: items[0].is_long };
+                    let (proposals, is_long) = (items.len(), items[0].is_long);
+                    let flight = InFlightGuard { queue: self.clone(), proposals, is_long, has_slot: true };
                     return (items, flight);
                 }
                 is_ready
@@ -181,10 +181,21 @@ pub(crate) struct InFlightGuard {
     queue: Arc<Queue>,
     proposals: usize,
     is_long: bool,
+    has_slot: bool,
 }
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
+        self.free_slot();
+    }
+}
+
+impl InFlightGuard {
+    /// Makes room for the next batch, although this one has not been answered.
+    pub(crate) fn free_slot(&mut self) {
+        if !std::mem::take(&mut self.has_slot) {
+            return;
+        }
         let mut state = self.queue.state.lock();
         if self.is_long {
             state.is_long_in_flight = false;

@@ -104,6 +104,8 @@ pub(crate) enum Call {
     ListLinks {
         missed: BTreeSet<MemberId>,
     },
+    /// Asks for how many milliseconds the receiver's oldest unflushed entry has waited. Response: `Option<u64>`.
+    FlushDelay,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,6 +15,8 @@ use tenure_storage::mutant::PlantedBug;
 const APPEND_ENTRIES_MAX: u64 = 256;
 /// The backoff before retrying a follower. A follower that has just installed a snapshot or come back waits this long.
 const BACKOFF: &str = "50ms 100ms ..200ms";
+const DEFAULT_ELECTION_MIN: Duration = Duration::from_millis(300);
+const DEFAULT_ELECTION_MAX: Duration = Duration::from_millis(600);
 
 /// One member's settings.
 #[derive(Debug, Clone)]
@@ -41,12 +43,16 @@ impl Options {
             id,
             cluster_id: 0,
             heartbeat: Duration::from_millis(100),
-            election_min: Duration::from_millis(300),
-            election_max: Duration::from_millis(600),
+            election_min: DEFAULT_ELECTION_MIN,
+            election_max: DEFAULT_ELECTION_MAX,
             snapshot_log_bytes: 64 << 20,
             disk: None,
             mutant: tenure_storage::mutant::PlantedBug::find_selected(),
         }
+    }
+
+    pub(crate) fn has_raised_election_timeout(&self) -> bool {
+        self.election_min > DEFAULT_ELECTION_MIN || self.election_max > DEFAULT_ELECTION_MAX
     }
 }
 
@@ -71,7 +77,7 @@ pub(crate) fn build_raft_config(options: &Options) -> Result<Arc<Config>, Fault>
         // seen.
         enable_leader_restore: Some(false),
         // A leader without a quorum is silent for this long, so that followers that still hear it can elect another. They
-        // wait for both election timeouts, and then need time for a pre-vote.
+        // wait for up to both election timeouts, and then need time for a pre-vote.
         quorum_loss_probe_interval: Some(election_max_ms + election_max_ms.max(to_millis(options.election_min) * 2)),
         // `link::network` lets openraft see lost entries only if the member knows of their loss.
         allow_log_reversion: Some(true),

@@ -31,6 +31,8 @@ mod salvage;
 #[cfg(test)]
 mod single;
 #[cfg(test)]
+mod suspicion;
+#[cfg(test)]
 mod value_files;
 
 use super::*;

@@ -9,7 +9,8 @@
 //!
 //! With the default settings:
 //!
-//! - If the leader is silent, a member supports a pre-vote after 600 ms, and asks for one after 900 ms.
+//! - If the leader is silent, a member asks for a pre-vote after 300 to 900 ms, as `link::suspicion` decides. From then
+//!   on it also supports one, and after 600 ms at the latest.
 //! - If the leader's connection has closed and its port refuses a new one, it does both at once.
 //! - After its start, it waits up to 600 ms, until its former leader is down or says that it does not lead.
 //! - After a vote, it waits 600 ms for a leader. That doubles with each failed term, up to 2.4 s.
@@ -47,14 +48,16 @@ pub(in crate::handle) struct Elections {
     requested_vote: Mutex<Option<Vote>>,
     /// This member's vote in the last election that it has stopped waiting for.
     failed_vote: Mutex<Option<Vote>>,
+    /// The vote of the leader whose silence this member acts on, and the limit that the silence has reached.
+    suspected: Mutex<Option<(Vote, Duration)>>,
     last_pre_vote_granted_at: Mutex<Option<Duration>>,
 }
 
 impl Elections {
     pub(in crate::handle) fn new(replica: Arc<Replica>, roster: Arc<Roster>) -> Self {
         let vote_at_start = replica.link.server_metrics.borrow_watched().vote;
-        let (requested_vote, failed_vote, last_pre_vote_granted_at) = Default::default();
-        Self { replica, roster, vote_at_start, requested_vote, failed_vote, last_pre_vote_granted_at }
+        let (requested_vote, failed_vote, suspected, last_pre_vote_granted_at) = Default::default();
+        Self { replica, roster, vote_at_start, requested_vote, failed_vote, suspected, last_pre_vote_granted_at }
     }
 
     /// Starts again whenever this member's vote changes. openraft calls a vote committed once its candidate has won.
@@ -85,7 +88,29 @@ impl Elections {
             }
             link.raft.runtime_config().elect(false);
             *self.last_pre_vote_granted_at.lock() = None;
+            if self.suspected.lock().take().is_some() {
+                self.check_deposed_leader(vote.leader_id.node_id);
+            }
         }
+    }
+
+    /// If the leader answers soon, it was only held up, as by a CPU quota. A pre-vote cannot prevent that mistake, because
+    /// all followers make it together.
+    fn check_deposed_leader(&self, id: u64) {
+        let (Some(member), link) = (self.roster.get(id), self.replica.link.clone()) else { return };
+        let Options { heartbeat, election_min, election_max, .. } = self.replica.options;
+        let (leader, patience) = (Peer { id, member }, election_min + election_max);
+        self.replica.tasks.spawn_until_stop("deposed leader", async move {
+            let answered = async {
+                while link.call::<u64>(leader.clone(), Lane::Control, &Call::WallClock, patience).await.is_err() {
+                    sleep(heartbeat).await;
+                }
+            };
+            if timeout(patience, answered).await.is_ok() {
+                tracing::info!("the former leader was only held up: waiting longer for a silent leader from now on");
+                link.suspicion.lock().record_false_suspicion(link.leader_contact.clock.monotonic());
+            }
+        });
     }
 
     /// Lets openraft stand again after a failed transfer, unless this member gave up the leadership for a stalled disk.
@@ -104,7 +129,10 @@ impl Elections {
     async fn follow(&self, vote: Vote) -> Infallible {
         loop {
             let is_dead = tokio::select! {
-                () = self.wait_for_silence() => false,
+                limit = self.wait_for_silence() => {
+                    *self.suspected.lock() = Some((vote, limit));
+                    false
+                }
                 () = self.wait_for_death(vote) => true,
             };
             self.wait_for_turn(vote).await;
@@ -114,6 +142,10 @@ impl Elections {
                 self.wait_for_supported_candidate(vote).await;
             }
             self.campaign(vote).await;
+            // With another vote, `run` is about to see that the leader was deposed.
+            if self.read_vote().await == Some(vote) {
+                *self.suspected.lock() = None;
+            }
         }
     }
 
@@ -153,12 +185,15 @@ impl Elections {
         }
     }
 
-    /// Waits until the leader has been silent for both election timeouts together.
-    async fn wait_for_silence(&self) {
+    /// Waits until the leader has been silent for so long that it is suspected, and returns that time.
+    async fn wait_for_silence(&self) -> Duration {
         let (options, contact) = (&self.replica.options, &self.replica.link.leader_contact);
-        let limit = options.election_min + options.election_max;
         let (mut ticks, mut silence) = (start_aligned_interval(options.heartbeat), Duration::ZERO);
-        while silence < limit {
+        loop {
+            let limit = self.replica.link.find_silence_limit();
+            if silence >= limit {
+                return limit;
+            }
             // Count in steps. If this process was paused, the leader's messages may be waiting unread.
             let step = options.heartbeat.min(limit - silence);
             if step < options.heartbeat {
@@ -202,7 +237,10 @@ impl Elections {
         }
         // Raft's own time is used, because `leader_contact` knows of a new leader only once the vote is flushed.
         let last_heard = self.replica.link.raft.with_raft_state(|state| state.vote_last_modified()).await;
-        let is_silent = last_heard.ok().flatten().is_none_or(|at| at.elapsed() >= self.replica.options.election_max);
+        // A short limit counts only once `wait_for_silence` has reached it, because that allows for pauses of this process.
+        let reached = self.suspected.lock().filter(|(suspected, _)| *suspected == vote).map(|(_, limit)| limit);
+        let limit = reached.unwrap_or(Duration::MAX).min(self.replica.options.election_max);
+        let is_silent = last_heard.ok().flatten().is_none_or(|at| at.elapsed() >= limit);
         is_silent || self.is_leader_dead(vote).await
     }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod elections;
 pub(super) mod reachability;
+pub(super) mod slow_disk;
 
 use crate::handle::replica::Replica;
 use crate::handle::roster::Roster;

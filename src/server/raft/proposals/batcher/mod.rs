@@ -48,12 +48,14 @@ pub(crate) trait Log: Send + Sync + 'static {
     fn fetch_agreed_clock(&self, own: ClockOffset) -> impl Future<Output = Option<ClockOffset>> + Send;
     /// Returns where to send the next batch.
     fn route(&self) -> Route;
-    /// Sends a batch to the leader. Returns one result per proposal, or an error for the whole batch.
+    /// Sends a batch to the leader. Returns one result per proposal, or an error for the whole batch. It frees the
+    /// batch's slot early if that leader is replaced.
     fn forward(
         &self,
         to: Peer,
         batch: Vec<Forwarded>,
         timeout: Duration,
+        flight: &mut InFlightGuard,
     ) -> impl Future<Output = Result<Vec<ProposalResult>, TransportError>> + Send;
 }
 
@@ -94,7 +96,7 @@ impl fmt::Debug for Batcher {
 impl Batcher {
     pub(crate) fn start(log: Arc<impl Log>, clock: Arc<dyn Clock>, metrics: Metrics, tasks: &TaskSet) -> Self {
         let queue = Arc::new(Queue::default());
-        let (refuse, refused) = mpsc::channel(limits::BATCHES_IN_FLIGHT_MAX + 1);
+        let (refuse, refused) = mpsc::channel(2 * (limits::BATCHES_IN_FLIGHT_MAX + 1));
         let (gauge, timekeeper) = (log.clone(), Arc::new(Timekeeper::new(clock.clone())));
 
         let worker = Worker {
@@ -292,7 +294,7 @@ impl<L: Log> Worker<L> {
     fn forward_batch(
         &self,
         mut live: Vec<QueuedProposal>,
-        flight: InFlightGuard,
+        mut flight: InFlightGuard,
         attempt: u32,
         now: Duration,
         leader: Peer,
@@ -313,7 +315,7 @@ impl<L: Log> Worker<L> {
 
         let (log, refuse, queue) = (self.log.clone(), self.retry_sender.clone(), self.queue.clone());
         self.tasks.spawn_until_stop("forwarded batch", async move {
-            match log.forward(leader, batch, longest).await {
+            match log.forward(leader, batch, longest, &mut flight).await {
                 Ok(answers) if answers.len() == live.len() => {
                     // Clear the flag first. Delivery may queue a retry, which sets it so that timeouts say "no leader".
                     queue.set_last_batch_rejected(false);
@@ -371,8 +373,8 @@ fn queue_for_retry(
         item.ticket.mark_queued();
     }
 
-    // The channel has room for every batch in flight, so this only fails if it is closed. Dropping the tickets then
-    // fails the proposals.
+    // The channel has room for every batch in flight, and for those that a replaced leader refuses. If it is full or
+    // closed, dropping the tickets fails the proposals.
     drop(refuse.try_send(RejectedBatch { items, attempt, flight }));
 }
 

@@ -66,6 +66,7 @@ impl Log for FakeLog {
         _: Peer,
         batch: Vec<Forwarded>,
         _: Duration,
+        _: &mut InFlightGuard,
     ) -> Result<Vec<ProposalResult>, TransportError> {
         let (send, answer) = oneshot::channel();
         self.forwards.lock().push_back((batch, send));
