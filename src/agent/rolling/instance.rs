@@ -277,6 +277,10 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
     async fn wait_for_fleet(&self, FleetMirror { mirror, replaced_record, retry_at }: &mut FleetMirror) -> bool {
         if mirror.is_current() {
             mirror.wait_for_change(Duration::ZERO).await;
+            // After a reconnect or a backlog, the mirror asks for a new listing.
+            if !mirror.is_current() {
+                *retry_at = (host_time() + RETRY_DELAY).min(*retry_at);
+            }
         }
         if !mirror.is_current() {
             sleep(retry_at.saturating_sub(host_time())).await;

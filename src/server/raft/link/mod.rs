@@ -187,6 +187,15 @@ impl Link {
         codec::decode("peer's answer", &answer).map_err(to_transport_error)
     }
 
+    pub(crate) fn record_false_suspicion(&self, finding: &str) {
+        if let Some(period) = self.suspicion.lock().record_false_suspicion(self.leader_contact.clock.monotonic()) {
+            tracing::info!(
+                for_s = period.as_secs(),
+                "{finding}: giving leaders and disks their longest time for a while"
+            );
+        }
+    }
+
     /// Returns the silence after which the present leader is suspected.
     pub(crate) fn find_silence_limit(&self) -> Duration {
         let contact = &self.leader_contact;

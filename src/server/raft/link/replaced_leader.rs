@@ -77,6 +77,7 @@ impl Link {
         let patience = match call {
             _ if !is_disk_slow => self.election_max,
             Call::Propose(batch) if batch.iter().all(has_key) => Duration::ZERO,
+            // By then, a disk that has not answered counts as stalled.
             _ => self.election_min + self.election_max,
         };
         patience.saturating_sub(silence + self.leader_contact.clock.monotonic().saturating_sub(began))

@@ -13,7 +13,8 @@ const GAP_FACTOR: u32 = 3;
 const GAP_WINDOW: Duration = Duration::from_secs(5 * 60);
 /// How many heartbeats of a leader it takes to know the link to it.
 const HEARTBEATS_TO_LEARN: u32 = 15;
-/// For how long a false suspicion makes this member patient. That doubles with each further one.
+/// For how long a false suspicion makes this member patient. That doubles with each further one, and only a restart
+/// resets it.
 const CAUTION_MIN: Duration = Duration::from_secs(3600);
 const CAUTION_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -79,9 +80,11 @@ impl Suspicion {
         self.heartbeats = 0;
     }
 
-    pub(crate) fn record_false_suspicion(&mut self, now: Duration) {
+    /// Makes this member patient with both leaders and its own disk. Returns for how long, unless it always is.
+    pub(crate) fn record_false_suspicion(&mut self, now: Duration) -> Option<Duration> {
         self.caution = (self.caution * 2).clamp(CAUTION_MIN, CAUTION_MAX);
         self.cautious_until = now + self.caution;
+        (self.shortest < self.longest).then_some(self.caution)
     }
 
     /// Returns the shortest time after which anything may be suspected, or `None` if this member must be patient.

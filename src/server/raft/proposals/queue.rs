@@ -186,13 +186,20 @@ pub(crate) struct InFlightGuard {
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.free_slot();
+        self.release();
     }
 }
 
 impl InFlightGuard {
-    /// Makes room for the next batch, although this one has not been answered.
+    /// Makes room for the next batch, although this one has not been answered. A long command has no such slot, and its
+    /// namespace must go on waiting for it.
     pub(crate) fn free_slot(&mut self) {
+        if !self.is_long {
+            self.release();
+        }
+    }
+
+    fn release(&mut self) {
         if !std::mem::take(&mut self.has_slot) {
             return;
         }

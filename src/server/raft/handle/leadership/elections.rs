@@ -87,8 +87,9 @@ impl Elections {
                 never = act => match never {},
             }
             link.raft.runtime_config().elect(false);
-            *self.last_pre_vote_granted_at.lock() = None;
-            if self.suspected.lock().take().is_some() {
+            let has_supported = self.last_pre_vote_granted_at.lock().take().is_some();
+            let has_stood = server.borrow_watched().vote.leader_id.node_id == link.id;
+            if self.suspected.lock().take().is_some() && (has_supported || has_stood) {
                 self.check_deposed_leader(vote.leader_id.node_id);
             }
         }
@@ -107,8 +108,7 @@ impl Elections {
                 }
             };
             if timeout(patience, answered).await.is_ok() {
-                tracing::info!("the former leader was only held up: waiting longer for a silent leader from now on");
-                link.suspicion.lock().record_false_suspicion(link.leader_contact.clock.monotonic());
+                link.record_false_suspicion("the former leader was only held up");
             }
         });
     }

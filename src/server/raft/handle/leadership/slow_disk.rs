@@ -45,11 +45,11 @@ pub(in crate::handle) async fn run(replica: Arc<Replica>, leadership: Arc<Leader
             followers_ms = to_millis(followers_take),
             "the log's disk is slower than those of the followers: handing over leadership"
         );
-        leadership.transfer().await;
         // A disk that is back before it counts as stalled is only slow or unsteady, and must not cause more transfers.
         let until_stalled = (options.election_max * 2).saturating_sub(entry.submitted_at.elapsed());
-        if timeout(until_stalled, flushes.wait_for_index(entry.index)).await.is_ok() {
-            link.suspicion.lock().record_false_suspicion(replica.clock().monotonic());
+        let flush = timeout(until_stalled, flushes.wait_for_index(entry.index));
+        if tokio::join!(leadership.transfer(), flush).1.is_ok() {
+            link.record_false_suspicion("the log's disk was only slow");
         }
         // The watchdog repeats a transfer that has failed.
         flushes.wait_for_index(entry.index).await;
@@ -63,14 +63,18 @@ async fn wait_until_outrun(replica: &Replica, entry: Unflushed, shortest: Durati
     // Without this disk, only a quorum of followers can have committed the entry.
     let is_committed =
         || replica.link.raft.metrics().borrow_watched().local_committed.is_some_and(|at| at.index >= entry.index);
-    loop {
-        *followers_take = entry.submitted_at.elapsed().max(*followers_take);
-        if is_committed() {
-            break;
-        }
+    // If they have it already, it has waited behind an earlier flush here, or since the last check.
+    *followers_take = entry.submitted_at.elapsed().min(replica.options.heartbeat).max(*followers_take);
+    while !is_committed() {
         sleep(pause).await;
+        *followers_take = entry.submitted_at.elapsed().max(*followers_take);
     }
-    sleep((*followers_take * SLOWNESS_FACTOR).max(shortest).saturating_sub(entry.submitted_at.elapsed())).await;
+    let limit = (*followers_take * SLOWNESS_FACTOR).max(shortest);
+    // With such followers, an election takes as long again, and would collide with the watchdog's transfer.
+    if replica.options.disk.as_ref().is_some_and(|disk| limit * 2 >= disk.threshold()) {
+        return std::future::pending().await;
+    }
+    sleep(limit.saturating_sub(entry.submitted_at.elapsed())).await;
     // If this process was paused, the flush may have ended unnoticed.
     sleep(pause).await;
 }

@@ -96,6 +96,7 @@ impl fmt::Debug for Batcher {
 impl Batcher {
     pub(crate) fn start(log: Arc<impl Log>, clock: Arc<dyn Clock>, metrics: Metrics, tasks: &TaskSet) -> Self {
         let queue = Arc::new(Queue::default());
+        // There is room for the batches in flight, and for as many that wait for a replaced leader.
         let (refuse, refused) = mpsc::channel(2 * (limits::BATCHES_IN_FLIGHT_MAX + 1));
         let (gauge, timekeeper) = (log.clone(), Arc::new(Timekeeper::new(clock.clone())));
 
