@@ -225,7 +225,9 @@ impl Source<Environment> for Keys<'_> {
     }
 
     async fn wait_for_change(&mut self) {
-        self.mirror.wait_for_change(self.args.debounce).await;
+        if let Some(outage) = self.mirror.wait_for_change(self.args.debounce).await {
+            self.report(Some(CliError::from(outage).message()));
+        }
     }
 
     fn list_again(&mut self) {

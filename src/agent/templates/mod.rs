@@ -210,7 +210,9 @@ impl Source<Vec<u8>> for Updater<'_> {
     }
 
     async fn wait_for_change(&mut self) {
-        self.renderer.wait_for_change().await;
+        if let Some(outage) = self.renderer.wait_for_change().await {
+            self.report(Some(&outage));
+        }
     }
 
     fn list_again(&mut self) {

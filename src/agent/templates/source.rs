@@ -522,16 +522,18 @@ impl<'a> Renderer<'a> {
         Ok(Version { value: text, change: Change { revision, source: self.source }, origin })
     }
 
-    pub(super) async fn wait_for_change(&mut self) {
+    /// Returns the error if an outage ends the wait.
+    pub(super) async fn wait_for_change(&mut self) -> Option<CliError> {
         self.record_if_written();
         // A template that has read nothing is most likely being edited.
         let is_broken = self.reading.targets.is_empty() && self.mirror.is_current();
         let limit = if is_broken { RETRY_DELAY } else { self.next_recheck.saturating_sub(host_time()) };
-        timeout(limit, self.mirror.wait_for_change(self.args.debounce)).await.ok();
+        let outage = timeout(limit, self.mirror.wait_for_change(self.args.debounce)).await.ok().flatten();
         // An update writes all files of a directory, and must not give a key that has become secret its former mode.
         let needs_marks = matches!(self.job.input, Input::Prefix(..)) && self.mirror.is_current();
         if needs_marks || host_time() >= self.next_recheck {
             self.list_again();
         }
+        outage.map(CliError::from)
     }
 }

@@ -205,11 +205,6 @@ impl Follower {
         self.watch.connection_count()
     }
 
-    /// Whether the last probe has succeeded.
-    pub(crate) fn can_read(&self) -> bool {
-        !self.has_probe_failed
-    }
-
     /// Takes the error that last broke the connection.
     pub fn take_disconnect_error(&mut self) -> Option<Error> {
         self.watch.take_disconnect_error()

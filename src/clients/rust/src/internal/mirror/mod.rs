@@ -145,7 +145,7 @@ impl Mirror {
     /// Whether `read` has listed the keys, and nothing has cast doubt on them since. `next` reports that in its updates.
     #[must_use]
     pub fn is_current(&self) -> bool {
-        self.has_read_revision && self.outage.is_none()
+        self.has_read_revision
     }
 
     /// This is false after an error of `next`.
@@ -169,12 +169,9 @@ impl Mirror {
         }
     }
 
-    /// Adds the target if it is new, and fetches what the state lacks of it. Fails if the state is not current.
+    /// Adds the target if it is new, and fetches what the state lacks of it.
     pub async fn read(&mut self, target: &Target) -> Result<(), Error> {
         self.has_unread_change = false;
-        if let Some(outage) = &self.outage {
-            return Err(outage.clone());
-        }
         // No store has this key, and a watch would refuse it. A template asks for it while another key is still unknown.
         if *target == Target::Key(Vec::new()) {
             return Ok(());
@@ -230,9 +227,9 @@ impl Mirror {
         Ok(newest)
     }
 
-    /// Returns when it is worth reading again: a burst of changes has ended, an outage has begun or ended, or it is
-    /// time to retry. Cancel safe.
-    pub async fn wait_for_change(&mut self, debounce: Duration) {
+    /// Returns when it is worth reading again: a burst of changes has ended, or it is time to retry. Returns the error if
+    /// an outage has begun, because the next read may take long to fail. Cancel safe.
+    pub async fn wait_for_change(&mut self, debounce: Duration) -> Option<Error> {
         if self.has_read_revision && (self.has_unread_change || self.wait_for_news().await) {
             let limit = debounce.saturating_mul(DEBOUNCE_PERIODS_MAX);
             let has_settled = debounce >= BACKLOG_GAP && self.wait_for_pause(debounce, limit).await;
@@ -244,6 +241,7 @@ impl Mirror {
             // Without a watch, this amounts to polling. The next read reports the error, if it lasts.
             sleep(RETRY_DELAY).await;
         }
+        self.outage.take()
     }
 
     /// Applies changes until there has been none for `pause`. Returns false if that takes longer than `limit`.
@@ -251,9 +249,8 @@ impl Mirror {
         timeout(limit, async { while timeout(pause, self.wait_for_news()).await == Ok(true) {} }).await.is_ok()
     }
 
-    /// Returns whether the news is a change.
+    /// Waits for a change. Returns false if the keys must be listed again instead.
     async fn wait_for_news(&mut self) -> bool {
-        let was_current = self.is_current();
         loop {
             let update = self.next().await;
             // A store that was set back to a copy keeps its identity, and may have passed our revision meanwhile.
@@ -266,16 +263,13 @@ impl Mirror {
                     self.has_unread_change = true;
                     return true;
                 }
-                // If only the watch fails, reads can go on without it.
+                Ok(Update::Probed(Ok(()))) => {}
                 Ok(Update::Probed(Err(error))) => {
-                    if !error.is_transient() || self.follower.as_deref().is_some_and(Follower::can_read) {
-                        self.list_again();
-                    }
+                    self.list_again();
+                    self.outage = Some(error).filter(Error::is_transient);
+                    return false;
                 }
-                Ok(Update::Probed(Ok(()))) | Err(_) => {}
-            }
-            if !self.has_read_revision || self.is_current() != was_current {
-                return false;
+                Err(_) => return false,
             }
         }
     }
