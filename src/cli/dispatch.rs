@@ -9,11 +9,9 @@ use crate::{args, bench, commands, init, server_flags};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
 use tenure_shell::exit::CliError;
-use tenure_shell::output::Printer;
-use tenure_shell::output::{errors, hints};
+use tenure_shell::output::{Printer, errors, hints};
 use tenure_shell::runtime::block_on;
-use tenure_shell::session::precedence;
-use tenure_shell::session::{Session, print_warning};
+use tenure_shell::session::{Session, precedence, print_warning};
 use tenure_shell::{completion, exit, temp_dir, warden};
 use tenure_telemetry::stderr;
 

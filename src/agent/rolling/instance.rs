@@ -49,7 +49,7 @@ struct FleetMirror {
 pub(super) struct Instance<'a, V> {
     fleet: &'a Fleet<'a>,
     planner: RefCell<Planner<V>>,
-    /// The fleet as it was last seen, with the record that this instance has stored since.
+    /// The fleet as it was last read. If this instance has stored a record since, the view has that record.
     view: RefCell<View>,
     replan: Notify,
     wants_turn: watch::Sender<bool>,
@@ -239,37 +239,36 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
     async fn wait_for_start(&self) -> Version<V> {
         let Fleet { client, registry, .. } = self.fleet;
         let mirror = build_mirror(client, &registry.name().service);
-        let mut fleet = FleetMirror { mirror, replaced_record: None, retry_at: Duration::ZERO };
+        let mut followed = FleetMirror { mirror, replaced_record: None, retry_at: Duration::ZERO };
         let (mut answered, mut last_stored) = (registry.answered.subscribe(), None);
         loop {
-            let Plan { start, record, .. } = self.plan();
-            let (intent, is_late) = (self.find_intent(), host_time() >= fleet.retry_at);
-            let is_write_due = is_late && record != self.view.borrow().record;
-            if start.is_some() || is_write_due || last_stored.as_ref() != Some(&intent) {
-                if let Some(version) = self.plan_with_store(&mut fleet).await {
+            let plan = self.plan();
+            let is_write_due = host_time() >= followed.retry_at && plan.record != self.view.borrow().record;
+            let (wants_start, intent) = (plan.start.is_some(), self.to_intent(plan));
+            if wants_start || is_write_due || last_stored.as_ref() != Some(&intent) {
+                if let Some(version) = self.plan_with_store(&mut followed).await {
                     return version;
                 }
                 // A turn that has come meanwhile has not been dealt with.
-                last_stored = Some(Intent { has_turn: intent.has_turn, ..self.find_intent() });
+                last_stored = Some(Intent { has_turn: intent.has_turn, ..self.to_intent(self.plan()) });
             }
             let needs_write = self.plan().record != self.view.borrow().record;
-            let until_retry = fleet.retry_at.saturating_sub(host_time());
+            let until_retry = followed.retry_at.saturating_sub(host_time());
             answered.mark_unchanged();
-            let is_idle = last_stored.as_ref().is_some_and(|stored| stored.is_idle) && fleet.mirror.is_current();
+            let is_idle = last_stored.as_ref().is_some_and(|stored| stored.is_idle) && followed.mirror.is_current();
             tokio::select! {
                 () = self.replan.notified() => {}
                 () = sleep(until_retry), if needs_write => {}
                 // The store may have been replaced, or have lost this instance's registration.
                 _ = answered.changed() => last_stored = None,
-                is_followed = self.wait_for_fleet(&mut fleet), if !is_idle => {
+                is_followed = self.wait_for_fleet(&mut followed), if !is_idle => {
                     last_stored.take_if(|_| !is_followed);
                 }
             }
         }
     }
 
-    fn find_intent(&self) -> Intent {
-        let Plan { status, wants_turn, held_by, is_idle, .. } = self.plan();
+    fn to_intent(&self, Plan { status, wants_turn, held_by, is_idle, .. }: Plan<V>) -> Intent {
         Intent { status, has_turn: self.may_use_turn(), wants_turn, held_by, is_idle }
     }
 
@@ -295,12 +294,12 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         self.view.borrow().is_registered(self.fleet.registry.process)
     }
 
-    async fn plan_with_store(&self, fleet: &mut FleetMirror) -> Option<Version<V>> {
+    async fn plan_with_store(&self, followed: &mut FleetMirror) -> Option<Version<V>> {
         let patience = if self.planner.borrow().is_serving() { self.fleet.args.ttl } else { STORE_PATIENCE };
-        let Ok(Ok(Plan { start, wants_turn, held_by, .. })) = timeout(patience, self.store_plan(fleet)).await else {
+        let Ok(Ok(Plan { start, wants_turn, held_by, .. })) = timeout(patience, self.store_plan(followed)).await else {
             // The reader of the keys reports an outage.
-            fleet.mirror.list_again();
-            fleet.retry_at = host_time() + RETRY_DELAY;
+            followed.mirror.list_again();
+            followed.retry_at = host_time() + RETRY_DELAY;
             return self.planner.borrow().plan(&self.view.borrow(), Access::StoreIsDown, host_time()).start;
         };
         if let Some(wanted) = wants_turn {
@@ -317,7 +316,8 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             let revision = describe_revision(candidate.change.revision);
             self.fleet.note(&format!("not taking {revision}, because it failed on {instance}: {why}"));
         }
-        fleet.retry_at = host_time().saturating_add(if waits_for_others { RETRY_DELAY } else { self.fleet.args.ttl });
+        followed.retry_at =
+            host_time().saturating_add(if waits_for_others { RETRY_DELAY } else { self.fleet.args.ttl });
         start
     }
 

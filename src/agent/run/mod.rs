@@ -82,8 +82,8 @@ struct Keys<'a> {
     cache: Option<&'a Cache<'a>>,
     prefixes: Vec<Target>,
     mirror: Mirror,
-    /// Each prefix needs keys of its own, unless a rollout has shown that none is mistyped. Without a mistyped overlay,
-    /// the command would run with the wrong settings.
+    /// A mistyped overlay would give the command the wrong settings. So each prefix needs keys of its own, unless a
+    /// rollout has shown that these prefixes work.
     need: Need,
     /// The problem of the last read, if it had one.
     reported: Option<String>,
@@ -146,9 +146,8 @@ impl<'a> Keys<'a> {
         // The keys do not show a delete. A rollout must know of it, and it tells an overlay that was emptied from a
         // mistyped one if the cache does not say where it comes from.
         let lacks_provenance = |cache: &Cache<'_>| cache.saved.is_ok() && cache.provenance.borrow().read_at.is_none();
-        let last_change = match self.args.rollout.rolling.is_some()
-            || (self.cache.is_some_and(lacks_provenance) && !self.args.fail_if_empty)
-        {
+        let has_unknown_cache = self.cache.is_some_and(lacks_provenance) && !self.args.fail_if_empty;
+        let last_change = match self.args.rollout.rolling.is_some() || has_unknown_cache {
             true => self.mirror.find_last_change(&self.prefixes).await?,
             false => self.mirror.state().list_all().map(|(_, entry)| entry.mod_revision).max(),
         };

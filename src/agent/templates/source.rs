@@ -24,8 +24,7 @@ use tenure_shell::formats::nested::{Nested, parse_stored_file, read_document, re
 use tenure_shell::formats::numbers::{spell_document, spell_instance};
 use tenure_shell::formats::prefix_schema::PrefixSchema;
 use tenure_shell::listing::format_count;
-use tenure_shell::output::MASK;
-use tenure_shell::output::escape_bytes;
+use tenure_shell::output::{MASK, escape_bytes};
 use tenure_shell::session::{Session, print_note};
 use tenure_shell::stored_schema::fetch_prefix_schema;
 use tokio::time::timeout;
@@ -223,7 +222,7 @@ impl<'a> Renderer<'a> {
         Ok(())
     }
 
-    /// Refuses a text that lacks keys in a way which the mirror doubts, unless nothing would be lost.
+    /// Refuses a text whose keys are missing and were not deleted, unless writing it would lose nothing.
     async fn require_keys(&mut self, text: &[u8]) -> Result<(), CliError> {
         let Reading { targets, .. } = &self.reading;
         let needs = || targets.iter().map(|(target, need)| (target, *need));

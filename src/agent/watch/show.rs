@@ -5,8 +5,7 @@ use crate::feed::Feed;
 use owo_colors::Style;
 use tenure_shell::client::{WatchEvent, WatchUpdate};
 use tenure_shell::exit::CliError;
-use tenure_shell::output::MASK;
-use tenure_shell::output::{Mode, Printer, escape_bytes};
+use tenure_shell::output::{MASK, Mode, Printer, escape_bytes};
 use tenure_shell::signals::{Signals, signal_exit_code};
 
 pub(super) async fn print_events(

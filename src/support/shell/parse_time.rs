@@ -5,8 +5,7 @@ use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 use std::time::Duration;
-use tenure_env::parse_duration;
-use tenure_env::{Clock as _, SystemClock};
+use tenure_env::{Clock as _, SystemClock, parse_duration};
 
 const SYNTAX_ERROR: &str = "expected a revision, or a time such as 2h (ago), 'yesterday 9:00' or 2026-12-17T09:00Z";
 

@@ -23,8 +23,7 @@ use tenure_dial::internal::service_names::{
 };
 use tenure_env::{Clock as _, SystemClock};
 use tenure_messages::access::Caller;
-use tenure_shell::client::WHOAMI;
-use tenure_shell::client::{Client, Entry, Error, Method, Request, WatchEvent};
+use tenure_shell::client::{Client, Entry, Error, Method, Request, WHOAMI, WatchEvent};
 use tenure_shell::output::escape_bytes;
 use tenure_shell::session::print_note;
 use tokio::time::sleep;

@@ -3,8 +3,7 @@
 use super::rules::describe_roles;
 use super::tokens::{json_request, resource_path, send_and_print, send_and_report};
 use crate::args::{Global, Login, ResetRoot};
-use crate::client::WHOAMI;
-use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
+use crate::client::{Credentials, Error, Method, Request, WHOAMI, format_api_duration, oidc};
 use serde_json::json;
 use std::time::Duration;
 use tenure_env::SystemEntropy;
@@ -14,8 +13,7 @@ use tenure_service::auth::jwt::device::ProofKey;
 use tenure_shell::exit::CliError;
 use tenure_shell::runtime::block_on;
 use tenure_shell::session::credentials::{self, find_configured_user, read_login, read_new_login};
-use tenure_shell::session::logins;
-use tenure_shell::session::{Session, print_note};
+use tenure_shell::session::{Session, logins, print_note};
 
 const AUTH: &str = "/v1/auth";
 const LOGIN: &str = "/v1/auth/login";

@@ -7,8 +7,7 @@ use super::rules::{describe_rule, format_field, format_names_field, format_permi
 use super::tokens::{json_request, send_and_print, try_fetch};
 use super::users::user_request;
 use crate::args::{Action, Can};
-use crate::client::WHOAMI;
-use crate::client::{Method, Request};
+use crate::client::{Method, Request, WHOAMI};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum as _;

@@ -3,8 +3,7 @@
 //! Invariant: no variable, context, token or address narrows it. This module must not know what a backup holds.
 
 use crate::args::{Command, Global, RestoreTarget, SnapshotCommand};
-use crate::client::WHOAMI;
-use crate::client::{Method, Request};
+use crate::client::{Method, Request, WHOAMI};
 use std::collections::BTreeMap;
 use tenure_messages::access::Caller;
 use tenure_messages::data::NamespaceList;

@@ -2,8 +2,7 @@
 
 use super::own_member::{OwnMember, list_failed_checks};
 use crate::args::{self, Compact, Hash};
-use crate::client::WHOAMI;
-use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
+use crate::client::{Answer, Endpoint, Error, Method, Request, WHOAMI, format_api_duration};
 use crate::commands::access::tokens::try_get;
 use serde_json::{Value, json};
 use std::time::Duration;

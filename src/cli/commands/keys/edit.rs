@@ -16,8 +16,7 @@ use tenure_schema::tree::Tree;
 use tenure_schema::yaml::YamlReader;
 use tenure_shell::exit::CliError;
 use tenure_shell::output::{Mode, escape_bytes};
-use tenure_shell::session::destination;
-use tenure_shell::session::{Session, print_note, print_warning};
+use tenure_shell::session::{Session, destination, print_note, print_warning};
 
 const KV: &str = "/v1/kv/";
 /// How much the aliases in a YAML value may copy.

@@ -1,7 +1,8 @@
 //! Decides how long a call waits for a leader that has been replaced meanwhile.
 //!
 //! One that was suspected will not answer. One that has handed over will, but only after its own flush. Invariant: a call
-//! that is given up may still have taken effect, so it never counts as not proposed.
+//! that is given up may still have taken effect, so it never counts as not proposed. This module must not know how a
+//! leader is chosen.
 
 use crate::link::Link;
 use crate::proposals::answer::ProposalResult;

@@ -60,7 +60,7 @@ impl Reader {
 
 struct Fleet {
     shell: Shell,
-    /// The member that the commands reach. A change closes their connections.
+    /// The address to which the proxy in front of the commands forwards. A change closes their connections.
     route: watch::Sender<String>,
     readers: Vec<Reader>,
     node: Node,

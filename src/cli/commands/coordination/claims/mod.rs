@@ -4,9 +4,8 @@ mod holder;
 mod observe;
 
 use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
-use crate::client::from_text_or_base64;
 use crate::client::replies::Items;
-use crate::client::{Body, Method, Request};
+use crate::client::{Body, Method, Request, from_text_or_base64};
 use crate::commands::keys::write::{Summary, print_response};
 use holder::ClaimOptions;
 use serde_json::Value;

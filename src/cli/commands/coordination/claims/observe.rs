@@ -1,8 +1,7 @@
 //! `elect --observe`: prints each change of an election's leader. Once started, it outlasts every outage.
 //! It must not hold a claim.
 
-use crate::client::from_text_or_base64;
-use crate::client::{Method, WatchUpdate};
+use crate::client::{Method, WatchUpdate, from_text_or_base64};
 use serde::Deserialize;
 use serde_json::Value;
 use tenure_agent::Feed;

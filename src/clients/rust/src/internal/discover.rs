@@ -112,7 +112,8 @@ impl Roster {
         self.mirror.state().list_all().map(|(key, _)| key.to_vec()).collect()
     }
 
-    /// Takes these keys from the mirror. An invalid entry counts as absent.
+    /// Updates the instances with these keys from the mirror, and returns what has changed. An entry that is not a valid
+    /// instance counts as deleted.
     fn update(&mut self, keys: Vec<Vec<u8>>) -> Vec<(Change, Instance)> {
         let mut changes = Vec::new();
         for key in keys.into_iter().filter(|key| !key.ends_with(ROLLOUT_RECORD.as_bytes())) {

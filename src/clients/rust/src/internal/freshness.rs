@@ -12,7 +12,7 @@ pub(crate) struct Contact {
     /// The reader has kept an older value, so later confirmations do not count.
     is_rejecting: bool,
     is_in_outage: bool,
-    /// Whether the reader's last listing has been confirmed.
+    /// False from a reset until `confirm` says that the reader has listed its keys again.
     is_confirmed: bool,
 }
 

@@ -237,7 +237,7 @@ impl Elections {
         }
         // Raft's own time is used, because `leader_contact` knows of a new leader only once the vote is flushed.
         let last_heard = self.replica.link.raft.with_raft_state(|state| state.vote_last_modified()).await;
-        // A short limit counts only once `wait_for_silence` has reached it, because that allows for pauses of this process.
+        // Only `wait_for_silence` can tell a silent leader from a pause of this process, so use the limit that it reached.
         let reached = self.suspected.lock().filter(|(suspected, _)| *suspected == vote).map(|(_, limit)| limit);
         let limit = reached.unwrap_or(Duration::MAX).min(self.replica.options.election_max);
         let is_silent = last_heard.ok().flatten().is_none_or(|at| at.elapsed() >= limit);

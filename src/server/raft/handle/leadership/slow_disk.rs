@@ -1,7 +1,7 @@
 //! Hands over the leadership if this member's disk is much slower than those of its followers.
 //!
 //! A leader answers a write only after its own flush, so such a disk holds up all writes long before it counts as
-//! stalled (`link::stall`). Invariant: disks that are equally slow cause no transfer.
+//! stalled (`link::stall`). Invariant: disks that are equally slow cause no transfer. It must not know who takes over.
 
 use super::Leadership;
 use crate::handle::replica::Replica;
@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 /// How many times as long as the followers this disk may take. An equal one can take twice as long, if the entry has to
 /// wait for an earlier flush.
 const SLOWNESS_FACTOR: u32 = 3;
-/// How often an entry is looked at within a heartbeat interval, once a check has found it unflushed.
+/// While an entry is unflushed here, its commit is polled this many times in each heartbeat interval.
 const POLLS_PER_HEARTBEAT: u32 = 10;
 /// The followers' longest time for an entry is remembered, and shrinks by this fraction at each heartbeat.
 const FORGETTING_DIVISOR: u32 = 64;

@@ -77,7 +77,7 @@ impl<'a> Emptiness<'a> {
         target
     }
 
-    /// Returns a clause that can follow "there are no keys".
+    /// Returns the end of an error message that begins with "there are no keys", such as " any more".
     #[must_use]
     pub fn describe_cause(self) -> &'static str {
         match self {

@@ -5,7 +5,8 @@
 //! with ordinary reads, so it can add targets as it goes, and it still works where watches are limited.
 //!
 //! Invariants: the entries of all targets that have been read are those of one revision. Keys are listed again only if
-//! events may have been missed, or if the reader asks for it. This module must not know what the keys are used for.
+//! events may have been missed, if a backlog of them lasts, or if the reader asks for it. This module must not know what
+//! the keys are used for.
 
 mod emptiness;
 mod requests;
@@ -79,7 +80,7 @@ pub struct Options {
 
 #[derive(Debug)]
 pub enum Update {
-    /// All keys have been listed. These are deletes for the earlier keys that the listing lacks.
+    /// A listing has replaced the state. Holds a delete event for each key that the state had before and no longer has.
     Listed(Vec<WatchEvent>),
     /// The changes of one revision.
     Changed(Vec<WatchEvent>),
@@ -98,7 +99,7 @@ pub struct Mirror {
     follower: Option<Box<Follower>>,
     /// If this is set, the watch waits for the cluster to confirm its first listing, and reports here.
     freshness: Option<Freshness>,
-    /// Why the state may not be current.
+    /// The error of the last probe, if it failed.
     outage: Option<Error>,
 }
 
@@ -142,7 +143,8 @@ impl Mirror {
         &self.state
     }
 
-    /// Whether `read` has listed the keys, and nothing has cast doubt on them since. `next` reports that in its updates.
+    /// Whether `read` has listed the keys, and no new listing has become necessary since. A reader that calls only `next`
+    /// must use `Update::Probed` instead.
     #[must_use]
     pub fn is_current(&self) -> bool {
         self.has_read_revision

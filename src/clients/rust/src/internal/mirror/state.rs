@@ -14,8 +14,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 use tenure_dial::internal::service_names::{InstanceName, SERVICES_PREFIX, reason_key_to_instance_key};
 
-/// The reason in a delete for which the store has sent no event. We cannot tell whether the key was deleted, has
-/// expired, or is missing from a backup.
+/// The `reason` of a delete that the mirror makes up, because a new listing lacks the key. The key may have been
+/// deleted, have expired, or be missing from a backup.
 pub const RESET_REASON: &str = "reset";
 /// If more of a target's keys must be fetched, the whole target is listed instead.
 const UNREAD_KEYS_MAX: usize = 32;
@@ -198,7 +198,8 @@ impl State {
         tracked
     }
 
-    /// A key that exists shows its own last change.
+    /// Whether the history must be searched for the target's last change. For a single key that exists, its
+    /// `mod_revision` is the answer.
     pub(super) fn may_lack_deletes(&self, target: &Target) -> bool {
         let is_existing_key = matches!(target, Target::Key(key) if self.entries.contains_key(key));
         !is_existing_key && self.targets.get(target).is_some_and(|tracked| !tracked.has_history)
