@@ -8,7 +8,7 @@ use super::log_clock::{AppliedTime, ClockOffset, LogClock};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure_env::Clock;
+use tenure_env::{Clock, start_aligned_interval};
 use tenure_model::log::{Command, Proposal, Txn};
 use tenure_model::{Caller, LogTime};
 use tenure_storage::mutant::PlantedBug;
@@ -58,8 +58,9 @@ impl Timekeeper {
     /// Has each step of the clock recorded when it happens. The next write could not tell when that was, and until then
     /// tokens would go by the old time.
     pub(crate) async fn record_steps(&self, log: &impl Log, batcher: &Batcher, can_write: impl Fn() -> bool) {
+        let mut ticks = start_aligned_interval(CHECK_INTERVAL);
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            ticks.tick().await;
             let Route::Here { term } = log.route() else { continue };
             let is_old = self.log_clock.lock().is_comparison_old(self.clock.monotonic());
             let is_ready = if is_old { self.compare_clocks(log, term).await } else { self.prepare(log, term).await };
