@@ -104,6 +104,10 @@ impl Publisher for ChangePublisher {
         }
     }
 
+    fn is_watched(&self, namespace: NamespaceId, key: &[u8]) -> bool {
+        self.watchers.is_watched(namespace, key)
+    }
+
     fn remove_namespace(&self, namespace: NamespaceId, readers: &Readers) {
         self.watchers.remove_namespace(namespace, readers);
     }

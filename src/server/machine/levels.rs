@@ -102,6 +102,9 @@ pub const LISTED_BACKUP_ENDS: u32 = 10;
 /// An entry has elapsed time and the time of day, and stores record the steps of the latter.
 pub const TWO_CLOCKS: u32 = 10;
 
+/// A follower may decline commit notices. Apply does not depend on it.
+pub const DECLINED_NOTICES: u32 = 10;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub const BASELINE: u32 = 9;
 /// The highest level that this release supports.

@@ -285,6 +285,7 @@ impl Core {
 
     /// Returns how old this member's state may be. If that exceeds `bound`, the leader has to confirm the state.
     async fn check_staleness(&self, context: &Context, bound: Option<Duration>) -> Result<Option<u64>, Failure> {
+        self.parts().consensus.reads().keep_current();
         let state = self.parts().consensus.state();
         if !state.recovered {
             // State that clients read here before a restart may not have been reapplied yet.
@@ -360,6 +361,9 @@ impl Core {
     }
 
     pub(super) async fn wait_for_revision(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
+        if revision > self.view().revision() {
+            self.parts().consensus.reads().catch_up().await;
+        }
         self.wait_for_revision_until(revision, within, self.shutdown_token().cancelled()).await
     }
 

@@ -162,6 +162,14 @@ impl Hub {
         self.shared.streams.load(Ordering::Acquire)
     }
 
+    /// Whether a stream or a wait may concern this key. It does not wait while the hub is matching events.
+    pub(super) fn may_watch(&self, key: &[u8]) -> bool {
+        let Some(live) = self.shared.live.try_lock() else { return true };
+        let mut is_watched = false;
+        live.index.for_each_watched_range(key, |_, _| is_watched = true);
+        is_watched
+    }
+
     /// Returns the watched ranges in which any of these keys is visible.
     #[must_use]
     pub fn find_watched_ranges(&self, keys: &[Bytes]) -> Vec<Watched> {

@@ -76,6 +76,12 @@ impl Hubs {
         }
     }
 
+    /// Whether a stream or a wait may concern this key.
+    #[must_use]
+    pub fn may_watch(&self, namespace: NamespaceId, key: &[u8]) -> bool {
+        self.all.read().get(&namespace).is_some_and(|hub| hub.may_watch(key))
+    }
+
     /// Returns a child of `parent` that is also cancelled when the namespace moves away, or `None` if it is gone.
     pub fn get_departure_token(
         &self,

@@ -66,8 +66,8 @@ impl<T: Clone> Index<T> {
     }
 
     /// Calls `hit` for each watched range that contains `key`, with its number of watchers.
-    pub(super) fn for_each_watched_range(&self, key: &Bytes, mut hit: impl FnMut(&KeyRange, usize)) {
-        if let Some(members) = self.exact.get(key) {
+    pub(super) fn for_each_watched_range(&self, key: &[u8], mut hit: impl FnMut(&KeyRange, usize)) {
+        if let Some((key, members)) = self.exact.get_key_value(key) {
             hit(&KeyRange::key(key.clone()), members.len());
         }
         self.ranges.for_each_range_at(key, &mut hit);

@@ -269,6 +269,11 @@ impl Command {
         }
     }
 
+    /// Returns whether the command can do nothing but set keys for which `is_allowed` holds.
+    pub fn only_sets_keys(&self, is_allowed: &dyn Fn(&[u8]) -> bool) -> bool {
+        matches!(self, Self::Txn(txn) if txn.only_sets_keys(is_allowed))
+    }
+
     /// Returns whether the command touches only the keys that it names individually.
     pub fn touches_only_single_keys(&self) -> bool {
         match self {

@@ -76,6 +76,15 @@ pub struct ReleasedAfter {
 }
 
 impl Txn {
+    pub(super) fn only_sets_keys(&self, is_allowed: &dyn Fn(&[u8]) -> bool) -> bool {
+        self.success.iter().chain(&self.failure).all(|op| match op {
+            Op::Put(PutOp { key, .. }) | Op::Add { key, .. } | Op::MergePatch { key, .. } => is_allowed(key),
+            Op::Range(_) => true,
+            Op::Txn(txn) => txn.only_sets_keys(is_allowed),
+            Op::Delete { .. } | Op::RateTake { .. } | Op::Session { .. } => false,
+        })
+    }
+
     pub(super) fn touches_only_single_keys(&self) -> bool {
         self.compares.iter().all(|compare| compare.range.single_key().is_some())
             && self.success.iter().chain(&self.failure).all(|op| match op {

@@ -5,6 +5,7 @@
 //! of the log. Invariant: nothing is proposed or read through this handle until that is done.
 
 use crate::handle::backup_work::BackupWork;
+use crate::handle::commit_demand::CommitDemand;
 use crate::handle::disk_scrub;
 use crate::handle::integrity::Integrity;
 use crate::handle::leadership::elections::Elections;
@@ -247,6 +248,7 @@ impl Consensus {
             snapshots,
             batcher,
             backup_work: BackupWork::default(),
+            commit_demand: CommitDemand::default(),
             unwanted_index: AtomicU64::new(0),
             space: watch::Sender::default(),
             stalled_entry: Mutex::default(),

@@ -4,6 +4,7 @@
 
 mod apply_stall;
 mod backup_work;
+mod commit_demand;
 pub(super) mod consensus;
 pub(super) mod disk_scrub;
 pub(super) mod erase;

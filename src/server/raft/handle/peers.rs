@@ -4,11 +4,12 @@
 //! only if it is complete, matches its digest, belongs to this cluster, and is consistent with the vote it came with
 //! and with what is committed here (openraft panics otherwise).
 
+use crate::handle::commit_demand::AwaitedEntries;
 use crate::handle::consensus::Consensus;
 use crate::handle::export::{answer_export, answer_fetch};
 use crate::handle::unblock::find_fate;
 use crate::link::read_index::Requester;
-use crate::protocol::message::{Call, Change, Head, Purpose};
+use crate::protocol::message::{AppendAnswer, Call, Change, Head, Purpose};
 use crate::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
 use crate::protocol::types::{MemberId, Types};
 use crate::protocol::wire::{self, Portable, WireHeartbeatResponse};
@@ -23,6 +24,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use openraft::{Instant as _, Snapshot};
 use serde::Serialize;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_model::{Failure, Outcome, Why, codec, to_millis};
 use tokio::sync::oneshot;
@@ -191,6 +194,11 @@ impl Responder<'_> {
             .map(|request| wire::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
             .take_while(move |request| std::future::ready(request.is_ok() && receiver.replica().takes_part_in_raft()))
             .filter_map(|request| std::future::ready(request.ok()));
+        let (declines_notice, mut awaited) = (Arc::new(AtomicBool::new(false)), AwaitedEntries::default());
+        let (receiver, verdict) = (self.0.clone(), Arc::clone(&declines_notice));
+        let requests = requests.inspect(move |request| {
+            awaited.judge_append(receiver.replica(), request).inspect(|it| verdict.store(*it, Ordering::Relaxed));
+        });
         let (contact, mut open_stream) = (self.0.replica().link.leader_contact.clone(), None);
         let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {
             let answer = answer.map_err(to_transport_error)?;
@@ -199,7 +207,7 @@ impl Responder<'_> {
                 contact.record();
                 open_stream.get_or_insert_with(|| contact.track_stream());
             }
-            encode_response(&answer.to_wire())
+            encode_response(&AppendAnswer { result: answer, declines_notice: declines_notice.load(Ordering::Relaxed) })
         });
         answers.boxed()
     }

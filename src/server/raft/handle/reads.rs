@@ -173,9 +173,31 @@ impl Reads {
         applier.blockage.skips_through().map_or(Ok(()), |_| Err(Failure::not_proposed(Why::NotReady)))
     }
 
-    /// Watches how far this member has applied the log.
+    /// Call this for a read without a barrier. For a while, this member then learns of each commit at once.
+    pub fn keep_current(&self) {
+        self.replica.commit_demand.record_read();
+    }
+
+    /// Like `keep_current`, and fetches a commit that this member has not asked for. It gives up when a heartbeat would
+    /// have brought that commit, so it is no barrier.
+    pub async fn catch_up(&self) {
+        let Replica { commit_demand, link, options, .. } = &*self.replica;
+        self.keep_current();
+        if let Some(index) = commit_demand.find_declined().filter(|index| !link.applier.progress().covers(*index)) {
+            Box::pin(self.wait_for_barrier(options.heartbeat)).await.ok();
+            commit_demand.forget_declined(index);
+        }
+    }
+
+    /// Watches how far this member has applied the log. A follower gets each commit at once while such a receiver exists.
     #[must_use]
     pub fn watch_applied(&self) -> watch::Receiver<Progress> {
         self.replica.link.applier.watch_progress()
+    }
+
+    /// Signals that accounts, namespaces or groups may have changed. Transactions cause no signal.
+    #[must_use]
+    pub fn watch_administration(&self) -> watch::Receiver<()> {
+        self.replica.link.applier.administration.subscribe()
     }
 }

@@ -1,13 +1,14 @@
-//! Skips the appends that only announce a commit, during a run of closely spaced writes.
+//! Skips the appends that only announce a commit, unless the follower needs them.
 //!
-//! After each commit, openraft sends every follower an empty append with the new commit index. The next entry carries
-//! that index too. So once a run of writes is under way, the notice waits briefly for that entry, and is dropped if it
-//! comes. A follower then wakes up once per write instead of twice.
+//! After each commit, openraft sends every follower an empty append with the new commit index. The next entry and the next
+//! heartbeat carry that index too, so a follower on which nothing waits declines the notice (`handle::commit_demand`). It
+//! then wakes up once per write instead of twice. During a run of closely spaced writes, a notice that is wanted also
+//! waits briefly for the next entry, and is dropped if that comes.
 //!
-//! Invariants: entries are never delayed; a notice waits for about `HOLD_TIME` at most, and not at all for a single
-//! write; a linearizable read on a follower releases it at once. This module must not know how appends are sent.
+//! Invariants: entries are never delayed; a notice that is wanted waits for about `HOLD_TIME` at most; a linearizable read
+//! on a follower releases every notice at once. This module must not know how appends are sent.
 
-use crate::protocol::types::Types;
+use crate::protocol::types::{LogId, Types};
 use futures_util::{Stream, StreamExt, stream};
 use openraft::Instant;
 use openraft::alias::InstantOf;
@@ -16,7 +17,8 @@ use openraft::type_config::TypeConfigExt;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a notice waits for the next entry. It covers a client's round trip on a local network.
+/// How long a notice waits for the next entry, or for its follower's acknowledgement. It covers a client's round trip on a
+/// local network.
 const HOLD_TIME: Duration = Duration::from_millis(2);
 /// Notices wait only after this many in a row were followed by an entry within `HOLD_TIME`.
 const RUN_LENGTH_MIN: u32 = 8;
@@ -38,8 +40,13 @@ impl CommitNotices {
         self.follower_reads.send_replace(());
     }
 
-    /// Returns `appends` without the notices that a later append makes unnecessary.
-    pub(crate) fn coalesce<S>(&self, appends: S) -> impl Stream<Item = Append> + use<S>
+    /// Returns `appends` without the notices that are unnecessary. `declined` has the entry that the follower has last
+    /// acknowledged, if it declined the notice then.
+    pub(crate) fn coalesce<S>(
+        &self,
+        appends: S,
+        declined: watch::Receiver<Option<LogId>>,
+    ) -> impl Stream<Item = Append> + use<S>
     where
         S: Stream<Item = Append> + Unpin,
     {
@@ -47,6 +54,7 @@ impl CommitNotices {
         let state = Coalescer {
             appends: appends.fuse(),
             follower_reads,
+            declined,
             run_length: 0,
             required_length: RUN_LENGTH_MIN,
             last_notice_at: None,
@@ -58,6 +66,7 @@ impl CommitNotices {
 struct Coalescer<S> {
     appends: stream::Fuse<S>,
     follower_reads: watch::Receiver<()>,
+    declined: watch::Receiver<Option<LogId>>,
     /// How many notices in a row were followed by an entry within `HOLD_TIME`.
     run_length: u32,
     /// The run length from which notices wait.
@@ -79,12 +88,35 @@ impl<S: Stream<Item = Append> + Unpin> Coalescer<S> {
         // A read on a follower may be waiting for this commit index, so the notice must not be held.
         if self.follower_reads.borrow_and_update().has_changed() {
             self.run_length = 0;
+        } else if self.declined.borrow().is_some() {
+            return Some(self.hold_while_declined(append).await);
         }
         if self.run_length >= self.required_length {
             return Some(self.hold_notice(append).await);
         }
         self.last_notice_at = Some(Types::now());
         Some(append)
+    }
+
+    /// Returns the next entries, or the newest notice as soon as it is wanted.
+    async fn hold_while_declined(&mut self, mut notice: Append) -> Append {
+        loop {
+            let last_sent = notice.prev_log_id;
+            // Another follower may have been faster, so this one's acknowledgement may still be on its way.
+            let is_declined = async {
+                let answer = self.declined.wait_for(|declined| declined.is_none() || *declined >= last_sent);
+                matches!(tokio::time::timeout(HOLD_TIME, answer).await, Ok(Ok(declined)) if declined.is_some())
+            };
+            tokio::select! {
+                biased;
+                next = self.appends.next() => match next {
+                    Some(next) if next.entries.is_empty() => notice = next,
+                    next => return next.unwrap_or(notice),
+                },
+                _ = self.follower_reads.changed() => return notice,
+                false = is_declined => return notice,
+            }
+        }
     }
 
     /// Returns the next entries if they come in time. Otherwise ends the run and returns the newest notice.
@@ -133,14 +165,21 @@ mod tests {
         notices: CommitNotices,
         input: mpsc::Sender<Append>,
         sent: BoxStream<'static, Append>,
+        declined: watch::Sender<Option<LogId>>,
         index: u64,
     }
 
     impl Leader {
         fn new() -> Self {
             let (notices, (input, mut appends)) = (CommitNotices::default(), mpsc::channel(4));
-            let sent = notices.coalesce(stream::poll_fn(move |cx| appends.poll_recv(cx))).boxed();
-            Self { notices, input, sent, index: 0 }
+            let declined = watch::Sender::default();
+            let sent = notices.coalesce(stream::poll_fn(move |cx| appends.poll_recv(cx)), declined.subscribe()).boxed();
+            Self { notices, input, sent, declined, index: 0 }
+        }
+
+        fn acknowledge(&self, declines_notice: bool) {
+            let last = to_log_id(LogPosition { term: 1, node: 1, index: self.index });
+            self.declined.send_replace(declines_notice.then_some(last));
         }
 
         /// Returns the commit index of the append that is sent now, if any.
@@ -214,6 +253,20 @@ mod tests {
         // A release also counts if it comes just before the notice is queued.
         leader.notices.release();
         assert!(leader.write());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn declined_notice_waits_for_a_read_and_one_without_an_answer_only_briefly() {
+        let mut leader = Leader::new();
+        for (answer, is_sent) in [(Some(true), false), (None, true), (Some(false), true), (Some(true), false)] {
+            leader.acknowledge(true);
+            assert!(!leader.write());
+            answer.inspect(|declines_notice| leader.acknowledge(*declines_notice));
+            tokio::time::advance(2 * HOLD_TIME).await;
+            assert_eq!(leader.poll_sent().is_some(), is_sent, "{answer:?}");
+        }
+        leader.notices.release();
+        assert_eq!(leader.poll_sent(), Some(leader.index));
     }
 
     #[tokio::test(start_paused = true)]

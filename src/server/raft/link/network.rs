@@ -11,7 +11,7 @@
 use crate::link::commit_notices::CommitNotices;
 use crate::link::send_snapshot;
 use crate::log::store::LogStore;
-use crate::protocol::message::{Call, Purpose};
+use crate::protocol::message::{AppendAnswer, Call, Purpose};
 use crate::protocol::transport::{Lane, Peer, Transport, TransportError};
 use crate::protocol::types::{LogId, Member, MemberId, Types, Vote};
 use crate::protocol::wire::{self, Portable, WireHeartbeatResponse};
@@ -333,15 +333,22 @@ impl NetStreamAppend<Types> for Client {
         let this = &*self;
         #[cfg(feature = "planted-bugs")]
         let (input, sent) = track_sent_appends(input);
+        let (declined, declined_receiver) = tokio::sync::watch::channel(None);
         // A request that cannot be encoded ends the request stream, and so the response stream too.
-        let requests = this.commit_notices.coalesce(input).map(|request| wire::encode(&request).map(Bytes::from));
+        let requests = this
+            .commit_notices
+            .coalesce(input, declined_receiver)
+            .map(|request| wire::encode(&request).map(Bytes::from));
         let requests = requests.take_while(|request| std::future::ready(request.is_ok()));
         let requests = requests.filter_map(|request| std::future::ready(request.ok())).boxed();
         let answers = this.transport.stream(this.peer.clone(), Lane::Append, requests, option.soft_ttl());
         Box::pin(async move {
-            let answers = answers.await.map_err(map_transport_error)?.map(|answer| {
-                let result = wire::decode("peer's answer", &answer.map_err(map_transport_error)?);
-                check_append_result(&mut this.acknowledged.lock(), result.map_err(map_codec_error)?)
+            let answers = answers.await.map_err(map_transport_error)?.map(move |answer| {
+                let answer = codec::decode("peer's answer", &answer.map_err(map_transport_error)?);
+                let AppendAnswer { result, declines_notice } = answer.map_err(map_codec_error)?;
+                let through = result.as_ref().ok().copied().flatten().filter(|_| declines_notice);
+                declined.send_if_modified(|last| std::mem::replace(last, through) != through);
+                check_append_result(&mut this.acknowledged.lock(), result)
             });
             let answers: AppendResults<'s> = Box::pin(answers);
             #[cfg(feature = "planted-bugs")]

@@ -148,12 +148,16 @@ impl Queue {
         if self.last_batch_rejected.load(Ordering::Relaxed) { Why::NoLeader } else { Why::Timeout }
     }
 
+    pub(crate) fn has_nothing_in_flight(&self) -> bool {
+        self.state.lock().has_nothing_in_flight()
+    }
+
     /// Waits until nothing is in flight.
     pub(crate) async fn wait_for_in_flight(&self) {
         loop {
             // Create the future before the check, so that a batch that finishes in between still wakes it.
             let landed = self.drained.notified();
-            if self.state.lock().has_nothing_in_flight() {
+            if self.has_nothing_in_flight() {
                 return;
             }
             landed.await;

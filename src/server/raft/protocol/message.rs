@@ -7,7 +7,7 @@ use crate::protocol::incarnation::Incarnation;
 use crate::protocol::types::{Member, MemberId, Types, Vote};
 use crate::protocol::wire::{self, Portable, WireVoteRequest};
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
+use openraft::raft::{AppendEntriesRequest, AppendResult, TransferLeaderRequest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use tenure_model::codec::Since;
@@ -118,6 +118,16 @@ pub(crate) enum ProposalFate {
         /// Whether the member may have applied it before its last start, when it still had the value.
         may_have_applied: bool,
     },
+}
+
+/// A follower's response in a stream of appends.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct AppendAnswer {
+    #[serde(with = "wire")]
+    pub(crate) result: AppendResult<Types>,
+    /// Whether the follower can do without commit notices for the entries that it acknowledges.
+    #[serde(with = "Since::<10>")]
+    pub(crate) declines_notice: bool,
 }
 
 /// A proposal that a follower forwards to the leader.

@@ -1,7 +1,9 @@
 //! Compares the messages between members with the bytes that the releases sent for them.
 
 use super::incarnation::Incarnation;
-use super::message::{About, Call, Change, Forwarded, Head, MemberState, Meta, ProposalFate, Purpose, Verdict};
+use super::message::{
+    About, AppendAnswer, Call, Change, Forwarded, Head, MemberState, Meta, ProposalFate, Purpose, Verdict,
+};
 use super::types::{LogBatch, LogId, Member, Membership, Payload, StoredMembership, Types, Vote, to_log_id};
 use super::wire::{self, Portable, WireHeartbeatResponse, WireVoteRequest};
 use crate::SavedNamespace;
@@ -98,7 +100,7 @@ fn heartbeats_and_appends_keep_their_bytes() {
         ("higher-vote", Err(AppendError::HigherVote(candidate()))),
     ];
     for (name, result) in results {
-        check_value(&format!("append-{name}"), &result);
+        check_message(&format!("append-{name}"), &AppendAnswer { result: result.clone(), declines_notice: false });
         check_message(&format!("heartbeat-{name}"), &WireHeartbeatResponse::from(result));
     }
 }

@@ -38,6 +38,11 @@ pub trait Publisher: Debug + Send + Sync + 'static {
 
     /// Called when a namespace no longer exists. `readers` has those that remain.
     fn remove_namespace(&self, _namespace: NamespaceId, _readers: &Readers) {}
+
+    /// Whether somebody may be waiting here for a change of this key. It must not block.
+    fn is_watched(&self, _namespace: NamespaceId, _key: &[u8]) -> bool {
+        true
+    }
 }
 
 /// How far this member has applied.
@@ -96,6 +101,8 @@ pub(crate) struct Applier {
     /// Set when a namespace has moved away, until `take_snapshot_request` is called.
     is_snapshot_wanted: AtomicBool,
     pub progress: watch::Sender<Progress>,
+    /// Signals each change of the state, except for entries that hold only transactions.
+    pub(crate) administration: watch::Sender<()>,
     tail: Arc<LogTail>,
     hash_history: HashHistory,
     pub health: SharedHealth,
@@ -155,6 +162,7 @@ impl Applier {
             retired: Mutex::default(),
             is_snapshot_wanted: AtomicBool::new(false),
             progress: watch::Sender::new(progress),
+            administration: watch::Sender::default(),
             tail,
             hash_history: hashes,
             blockage: Blockage::new(voided, health.clone()),
@@ -223,6 +231,14 @@ impl Applier {
 
     pub(crate) fn watch_progress(&self) -> watch::Receiver<Progress> {
         self.progress.subscribe()
+    }
+
+    pub(crate) fn is_progress_awaited(&self) -> bool {
+        self.progress.receiver_count() > 0
+    }
+
+    pub(crate) fn is_watched(&self, namespace: NamespaceId, key: &[u8]) -> bool {
+        self.publisher.is_watched(namespace, key)
     }
 
     pub(crate) fn hash_history(&self) -> &HashHistory {
@@ -459,7 +475,7 @@ impl Applier {
             self.tail.reset();
             tracing::info!(revision = self.default_reader().view().revision(), "restored the state from a backup");
         }
-        self.publish_changes(current, &mut applied);
+        self.publish_changes(current, batch, &mut applied);
         Ok(Step::Restored(Outcomes(applied.outcomes)))
     }
 
@@ -527,13 +543,13 @@ impl Applier {
         self.metrics.apply_duration.observe(took.as_secs_f64());
         self.tail.add_apply_time(took);
         self.tail.add_bytes(bytes);
-        self.publish_changes(machine, &mut applied);
+        self.publish_changes(machine, batch, &mut applied);
         self.blockage.unmark(|stuck| stuck == at.index);
         Ok(to_final_step(&amended, applied.outcomes))
     }
 
     /// Notifies watchers, the lessor and waiting reads of an applied entry, and then unlocks the machine.
-    fn publish_changes(&self, machine: MutexGuard<'_, Machines>, applied: &mut EntryResult) {
+    fn publish_changes(&self, machine: MutexGuard<'_, Machines>, batch: &Batch, applied: &mut EntryResult) {
         applied.changes.iter().for_each(|changes| self.publisher.notify(changes));
         for (namespace, store) in applied.retired.drain(..) {
             self.notify_if_deleted(namespace);
@@ -542,7 +558,10 @@ impl Applier {
             self.is_snapshot_wanted.fetch_or(store.reader().view().is_closed(), Ordering::Relaxed);
             self.retired.lock().push(store);
         }
-        self.update_progress(&machine);
+        match batch.proposals.iter().all(|proposal| matches!(proposal.command, Command::Txn(_))) {
+            true => self.update_progress_of_keys(&machine),
+            false => self.update_progress(&machine),
+        }
     }
 
     fn notify_if_deleted(&self, namespace: NamespaceId) {
@@ -553,6 +572,11 @@ impl Applier {
 
     /// Must be called with the machine locked, because a long command reports its progress from another thread.
     fn update_progress(&self, machine: &Machines) {
+        self.update_progress_of_keys(machine);
+        self.administration.send_replace(());
+    }
+
+    fn update_progress_of_keys(&self, machine: &Machines) {
         let last = self.progress();
         let timed_at = if machine.log_time() == last.time { last.timed_at } else { self.clock.monotonic() };
         self.progress.send_replace(measure_applied_progress(machine, &self.readers, timed_at));

@@ -9,6 +9,8 @@
 #[cfg(test)]
 mod cluster;
 #[cfg(test)]
+mod commit_demand;
+#[cfg(test)]
 mod contradicted_tail;
 #[cfg(test)]
 mod damage;

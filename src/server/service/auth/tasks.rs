@@ -30,7 +30,7 @@ pub async fn run(service: Service) {
 /// Notifies streams when rights change. It compares as batches are applied, so that streams need to recheck only after
 /// a change.
 async fn notify_rights_changes(service: &Service) {
-    let mut applied = service.core.parts().consensus.reads().watch_applied();
+    let mut applied = service.core.parts().consensus.reads().watch_administration();
     loop {
         applied.mark_unchanged();
         let readers = service.core.parts().consensus.readers();

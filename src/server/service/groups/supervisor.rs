@@ -59,7 +59,7 @@ impl Supervisor {
             Err(fault) => return (this.fatal)(&fault),
         };
 
-        let (mut applied, mut supervised) = (core.cluster().reads().watch_applied(), BTreeSet::new());
+        let (mut applied, mut supervised) = (core.cluster().reads().watch_administration(), BTreeSet::new());
         let published = watch::Sender::new(core.group_table());
         let (mover, table) = (Arc::clone(&this), published.subscribe());
         core.parts().tasks.spawn_until_stop("moves", async move {

@@ -113,6 +113,7 @@ impl Watches<'_> {
         request: WatchRequest,
         on_secret: OnSecret,
     ) -> Result<Answer<WatchStream>, Failure> {
+        self.catch_up().await;
         if let Some(revision) = request.min_revision {
             self.core.wait_for_revision(revision, context.timeout).await?;
         }
@@ -170,6 +171,11 @@ impl Watches<'_> {
             header.staleness_ms = self.core.parts().consensus.state().millis_since_leader_heard;
         }
         Ok(Answer::new(header, stream))
+    }
+
+    /// Fetches the commits that a follower has not asked for, because nobody watched their keys.
+    pub async fn catch_up(self) {
+        self.core.parts().consensus.reads().catch_up().await;
     }
 
     /// Whether a watch resumes after a revision that the cluster has not reached. Its client saw it in another store.

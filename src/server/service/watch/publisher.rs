@@ -23,6 +23,10 @@ impl Publisher for Watchers {
         self.hubs.publish(changes);
     }
 
+    fn is_watched(&self, namespace: NamespaceId, key: &[u8]) -> bool {
+        self.hubs.may_watch(namespace, key)
+    }
+
     fn remove_namespace(&self, namespace: NamespaceId, readers: &Readers) {
         // Only group 0 can tell a deletion from a move. Clients of another group learn which it was when they reconnect.
         let view = readers.default_reader().view();

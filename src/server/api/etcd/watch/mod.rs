@@ -330,6 +330,8 @@ impl Session {
                 Ok(())
             }
             Some(RequestUnion::ProgressRequest(_)) => {
+                // Kubernetes asks this until it gets a revision that it has read from any member.
+                self.shared.handler.service().watches().catch_up().await;
                 self.shared.watches.start_or_queue_round(self.shared.handler.service().header().revision);
                 self.send_progress_if_ready().await
             }

@@ -116,6 +116,10 @@ impl Batcher {
         Self { queue, is_long, clock, timekeeper, metrics }
     }
 
+    pub(crate) fn has_batch_in_flight(&self) -> bool {
+        !self.queue.has_nothing_in_flight()
+    }
+
     /// Refuses new and queued proposals, then waits up to `within` for the batches in flight.
     pub(crate) async fn drain(&self, within: Duration) {
         self.queue.close();
