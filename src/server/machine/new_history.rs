@@ -76,7 +76,7 @@ impl Machine {
         let mut absent = BTreeSet::new();
         for (id, lease) in self.root.leases.iter() {
             let is_restored = self.root.is_restored(id, &lease, policy);
-            absent.extend(attached.keys(id).filter(|key| !is_restored || is_own_claim_key(key)));
+            absent.extend(attached.keys(id).filter(|key| !is_restored || is_own_claim_key(key)).map(|key| &key[..]));
             if is_restored && !(stays && target.root.is_presence_lease(id)) {
                 (leases, bytes) = (leases + 1, bytes + lease.quota_bytes());
             }
@@ -86,7 +86,7 @@ impl Machine {
                 (leases, bytes) = (leases + 1, bytes + lease.quota_bytes());
             }
             for key in target.root.iter_presence() {
-                absent.insert(&key.key);
+                absent.insert(key.key());
                 (keys, bytes) = (keys + 1, bytes + current_version_bytes(key));
             }
         }

@@ -178,7 +178,7 @@ impl Repair {
     }
 
     /// Returns the key, if its current value is the version at `place`.
-    fn find_live_key(&self, key: &[u8], place: Place) -> Option<&Arc<KeyRecord>> {
+    fn find_live_key(&self, key: &[u8], place: Place) -> Option<&KeyRecord> {
         self.root.index.get(key).filter(|key| key.head.is_live() && (key.head.main, key.head.sub) == place)
     }
 
@@ -216,8 +216,8 @@ impl Repair {
         for key in self.root.index.iter(&KeyRange::all(), Direction::Forward, first.start().0 - 1) {
             let versions = key.versions_upto(last.end().0).take_while(|at| at.main >= first.start().0);
             for at in versions.filter(|at| is_within(spans, (at.main, at.sub))) {
-                let value = if at == key.head.place() { key.slot.get() } else { None };
-                records.insert((at.main, at.sub), MissingRecord { key: key.key.clone(), search: Search::Open, value });
+                let value = if at == key.head.place() { key.find_cached_value() } else { None };
+                records.insert((at.main, at.sub), MissingRecord { key: key.copy_key(), search: Search::Open, value });
             }
         }
         records
@@ -225,7 +225,8 @@ impl Repair {
 
     /// Builds a key's current record from what the index knows and what a damaged block seems to say.
     fn confirm_guess(&self, (main, sub): Place, missing: &MissingRecord, guesses: &[Record]) -> Option<Arc<Record>> {
-        let KeyRecord { key, head, .. } = &**self.find_live_key(&missing.key, (main, sub))?;
+        let indexed = self.find_live_key(&missing.key, (main, sub))?;
+        let (key, head) = (&missing.key, indexed.head);
         let complete = |guess: &Record| Record {
             main,
             sub,
@@ -233,7 +234,7 @@ impl Repair {
             create_revision: head.create,
             version: head.version,
             lease: guess.lease,
-            content_type: head.content_type.clone(),
+            content_type: indexed.content_type().clone(),
             key: key.clone(),
             value: missing.value.clone().unwrap_or_else(|| guess.value.clone()),
             stamp: guess.stamp.clone(),
@@ -301,16 +302,15 @@ impl Repair {
         let mut records = BTreeMap::new();
         for Proposal { caller, command, .. } in batch.proposals.iter().filter(|at| at.namespace == namespace) {
             for put in list_puts(command) {
-                let Some(KeyRecord { key, head, .. }) = self.root.index.get(&put.key).map(|key| &**key) else {
-                    continue;
-                };
+                let Some(indexed) = self.root.index.get(&put.key) else { continue };
+                let (key, head) = (&put.key, indexed.head);
                 if self.store().find_missing((head.main, head.sub)).is_none() {
                     continue;
                 }
                 let lease = match put.lease {
                     LeaseChoice::Attach(id) | LeaseChoice::Implicit { id, .. } => id,
                     LeaseChoice::Detach => 0,
-                    LeaseChoice::Keep | LeaseChoice::KeepOfExisting => head.lease,
+                    LeaseChoice::Keep | LeaseChoice::KeepOfExisting => indexed.lease(),
                 };
                 // A write has an author only while authentication is on.
                 let guesses = [None, caller.name().map(Arc::from)].map(|author| Record {
@@ -320,7 +320,7 @@ impl Repair {
                     create_revision: head.create,
                     version: head.version,
                     lease,
-                    content_type: head.content_type.clone(),
+                    content_type: indexed.content_type().clone(),
                     key: key.clone(),
                     value: put.value.clone(),
                     stamp: Stamp { at_ms: batch.proposed_at_ms, author },

@@ -146,13 +146,13 @@ impl Machine {
         let index = &mut self.root.index;
         let Some(record) = index.get(key).cloned() else { return };
         let (gone, whole) = record.plan_trim(main, compacted);
-        dead.extend((0..gone).map(|at| record.history.get(at)));
+        dead.extend((0..gone).map(|at| record.history().get(at)));
         if whole {
             debug_assert!(!record.head.is_live(), "trimming must not remove a key that exists");
             dead.push(record.head.place());
             index.remove(key);
         } else if gone > 0 {
-            let trimmed = Arc::new(record.with_history(record.history.without_oldest(gone)));
+            let trimmed = record.with_history(record.history().without_oldest(gone));
             self.values.start_tracking(&trimmed);
             index.insert(trimmed);
             self.values.stop_tracking(&record);

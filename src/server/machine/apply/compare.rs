@@ -68,7 +68,7 @@ impl ReadSource<'_> {
         }
         if let Some(key) = compare.range.single_key() {
             let key = self.root.index.get(key).filter(|key| key.head.is_live());
-            return self.evaluate_compare_on_key(compare, key.map(|key| &**key));
+            return self.evaluate_compare_on_key(compare, key);
         }
         let mut keys =
             iter_live_keys(self.root, &compare.range, Direction::Forward, self.root.numbers.revision, 0).peekable();
@@ -91,7 +91,7 @@ impl ReadSource<'_> {
             CompareTarget::CreateRevision(wanted) => number(head.map(|head| head.create), *wanted),
             CompareTarget::ModRevision(wanted) => number(head.map(|head| head.main), *wanted),
             CompareTarget::Holder(_) => return Err(MachineError::invariant("a holder is not a property of a key")),
-            CompareTarget::Lease(wanted) => number(head.map(|head| head.lease), *wanted),
+            CompareTarget::Lease(wanted) => number(key.map(KeyRecord::lease), *wanted),
             CompareTarget::Value(wanted) => match key {
                 None => return Ok(false),
                 // Sizes decide most comparisons for equality without reading the value.

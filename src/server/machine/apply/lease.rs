@@ -236,7 +236,7 @@ impl Machine {
     /// Returns the lease of an existing key, or 0 if it has none.
     fn get_key_lease(&self, key: &Bytes) -> Result<LeaseId, Rejection> {
         let live = self.root.index.get(key).filter(|key| key.head.is_live());
-        live.map(|key| key.head.lease).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })
+        live.map(|key| key.lease()).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })
     }
 
     fn attach_lease(&mut self, key: &Bytes, choice: LeaseChoice) -> Result<(), MachineError> {

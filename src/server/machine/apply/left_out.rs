@@ -5,10 +5,9 @@
 
 use crate::read::ReadSource;
 use crate::read::authority::{Authorized, AuthorizedOp, Authorizer};
-use crate::state::index::{Head, KeyRecord, ValueSlot};
+use crate::state::index::{Caching, Details, Head, KeyRecord};
 use crate::writer::Machine;
 use bytes::Bytes;
-use std::sync::Arc;
 use tenure_model::log::{Command, Op, Txn};
 use tenure_model::{Caller, PutOp};
 use tenure_storage::blocks::{MissingRecord, Search};
@@ -70,9 +69,9 @@ impl Machine {
         let old = self.root.index.get(key).filter(|old| old.head.main < main && self.read_source().is_value_lost(old));
         let Some(old) = old else { return };
         // The old hash stays in the state hash. It covers the old revision, so no copy will ever match it.
-        let head = Head { main, sub, version: old.head.version + 1, ..old.head.clone() };
-        let history = old.history.with_appended(old.head.place());
-        self.root.index.insert(Arc::new(KeyRecord { key: key.clone(), head, history, slot: ValueSlot::default() }));
+        let head = Head { main, sub, version: old.head.version + 1, ..old.head };
+        let history = old.history().with_appended(old.head.place());
+        self.root.index.insert(KeyRecord::new(key, head, Details { history, ..old.details().clone() }, Caching::Later));
         let missing = MissingRecord { key: key.clone(), search: Search::Lost, value: None };
         self.values.store.add_gaps([((main, sub), missing)].into(), Vec::new(), 0);
     }

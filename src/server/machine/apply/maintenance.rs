@@ -63,13 +63,13 @@ impl OpenTxn<'_> {
         let root = &self.machine.root;
         let is_deleted = root.index.get(&key).is_some_and(|found| !found.head.is_live());
         let Some(old) = self.find_replaced_entry(&key).filter(|_| is_deleted) else { return Ok(None) };
-        if root.numbers.feature_level < levels::PARKED_INSTANCES || !root.leases.contains(old.head.lease) {
+        if root.numbers.feature_level < levels::PARKED_INSTANCES || !root.leases.contains(old.lease()) {
             return Ok(None);
         }
         let value = self.read_source().read_current_value(old)?;
-        let content_type = old.head.content_type.as_deref().map(str::to_owned);
+        let content_type = old.content_type().as_deref().map(str::to_owned);
         // A copy does not keep the history block of the value in memory.
-        Ok(Some(ParkedInstance { key, value: Bytes::copy_from_slice(&value), content_type, lease: old.head.lease }))
+        Ok(Some(ParkedInstance { key, value: Bytes::copy_from_slice(&value), content_type, lease: old.lease() }))
     }
 
     fn reregister_instance(&mut self, key: &[u8]) -> Result<(), MachineError> {
@@ -84,7 +84,7 @@ impl OpenTxn<'_> {
         }
         let content_type = content_type.map(|declared| self.machine.content_types.intern(&declared));
         let lease = LeaseChoice::Attach(lease);
-        self.write_key(KeyWrite { key: &key, old: old.as_deref(), value, content_type, lease }).map(drop)
+        self.write_key(KeyWrite { key: &key, old: old.as_ref(), value, content_type, lease }).map(drop)
     }
 
     /// Whether the transaction only starts or ends an instance's maintenance, and so may exceed the quota by `excess`

@@ -9,7 +9,6 @@ use crate::read::authority::Authorized;
 use crate::read::iter_live_keys;
 use crate::state::index::{Direction, KeyRecord};
 use bytes::Bytes;
-use std::sync::Arc;
 use tenure_model::key::REVISION_KEY;
 use tenure_model::limits::REVISION_JUMP_MAX;
 use tenure_model::log::{Op, OpReply, ReplyEncoding};
@@ -34,7 +33,7 @@ impl OpenTxn<'_> {
     }
 
     /// Returns a key's index entry, even if the key is deleted.
-    pub(super) fn find_index_entry(&self, key: &[u8]) -> Option<Arc<KeyRecord>> {
+    pub(super) fn find_index_entry(&self, key: &[u8]) -> Option<KeyRecord> {
         self.machine.root.index.get(key).cloned()
     }
 
@@ -88,14 +87,14 @@ impl OpenTxn<'_> {
         let prev = self.read_prev_kv(old, put.prev_kv)?;
         let (value, content_type) = if put.ignore_value {
             let old = old.ok_or_else(|| Rejection::KeyNotFound { key: put.key.clone() })?;
-            (self.read_source().read_current_value(old)?, old.head.content_type.clone())
+            (self.read_source().read_current_value(old)?, old.content_type().clone())
         } else {
             self.check_value_size(put.value.len(), 0)?;
             let declared = put.content_type.as_deref().map(|declared| self.machine.content_types.intern(declared));
             (put.value.clone(), declared)
         };
         let written =
-            self.write_key(KeyWrite { key: &put.key, old: indexed.as_deref(), value, content_type, lease: put.lease })?;
+            self.write_key(KeyWrite { key: &put.key, old: indexed.as_ref(), value, content_type, lease: put.lease })?;
         Ok(OpReply::Put {
             key: written.key,
             version: written.version,
@@ -132,7 +131,7 @@ impl OpenTxn<'_> {
             Some(old) => {
                 let stored = self.read_source().read_current_value(old)?;
                 let previous = parse_counter(&stored).ok_or_else(|| Rejection::NotACounter { key: key.clone() })?;
-                (previous, old.head.content_type.clone())
+                (previous, old.content_type().clone())
             }
         };
         let (value, clamped) = bounds.add_within_bounds(previous, by).map_err(|error| match error {
@@ -147,7 +146,7 @@ impl OpenTxn<'_> {
         })?;
         let written = self.write_key(KeyWrite {
             key,
-            old: indexed.as_deref(),
+            old: indexed.as_ref(),
             value: value.to_string().into(),
             content_type,
             lease,
@@ -179,10 +178,10 @@ impl OpenTxn<'_> {
             PatchError::Patch => Rejection::invalid("patch", "not JSON, or nested too deep"),
         })?;
         self.check_value_size(value.len(), stored.len())?;
-        let content_type = old.head.content_type.clone().unwrap_or_else(|| self.machine.content_types.intern(JSON));
+        let content_type = old.content_type().clone().unwrap_or_else(|| self.machine.content_types.intern(JSON));
         let written = self.write_key(KeyWrite {
             key,
-            old: indexed.as_deref(),
+            old: indexed.as_ref(),
             value: value.into(),
             content_type: Some(content_type),
             lease,
@@ -192,8 +191,8 @@ impl OpenTxn<'_> {
 }
 
 /// The key, if it exists.
-fn filter_live(indexed: Option<&Arc<KeyRecord>>) -> Option<&KeyRecord> {
-    indexed.map(|key| &**key).filter(|key| key.head.is_live())
+fn filter_live(indexed: Option<&KeyRecord>) -> Option<&KeyRecord> {
+    indexed.filter(|key| key.head.is_live())
 }
 
 /// Parses a counter: an optional minus sign and digits, within int64.

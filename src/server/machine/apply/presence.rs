@@ -15,7 +15,6 @@ use crate::state::leases::Lease;
 use crate::state::root::Root;
 use crate::writer::Machine;
 use bytes::Bytes;
-use std::sync::Arc;
 use tenure_dial::internal::service_names::{FAILING_PREFIX, SERVICES_PREFIX};
 use tenure_model::claim::is_claim_key;
 use tenure_model::log::LeasePolicy;
@@ -74,14 +73,14 @@ impl Root {
     }
 
     pub(crate) fn is_presence_key(&self, key: &Bytes) -> bool {
-        self.index.get(key).is_some_and(|found| self.is_presence_lease(found.head.lease))
+        self.index.get(key).is_some_and(|found| self.is_presence_lease(found.lease()))
     }
 
     pub(crate) fn iter_presence_leases(&self) -> impl Iterator<Item = (LeaseId, Lease)> {
         self.leases.iter().filter(|(id, lease)| self.is_presence(*id, lease))
     }
 
-    pub(crate) fn iter_presence(&self) -> impl Iterator<Item = &Arc<KeyRecord>> {
+    pub(crate) fn iter_presence(&self) -> impl Iterator<Item = &KeyRecord> {
         let keys = self.iter_presence_leases().flat_map(|(id, _)| self.attached.keys(id));
         keys.filter_map(|key| self.index.get(key))
     }
@@ -90,7 +89,7 @@ impl Root {
 impl View {
     /// Whether there is a key on a lease, or an instance, that is not a claim.
     pub fn has_presence_besides_claims(&self) -> bool {
-        self.root.iter_presence().any(|key| !is_claim_key(&key.key, key.head.lease))
+        self.root.iter_presence().any(|key| !is_claim_key(key.key(), key.lease()))
     }
 
     /// Counts the plain keys that have a TTL of their own.
@@ -133,8 +132,8 @@ impl Machine {
     /// Writes the keys that have changed since this backup, each at its own revision, because their holders compare that.
     /// It must be the first write, while those revisions are still free. `keep_decisions` copies any other keys.
     fn replay_newer_presence(&mut self, present: &Present) -> Result<(), Fault> {
-        let is_newer = |key: &&Arc<KeyRecord>| key.head.main > self.root.numbers.revision;
-        let newer = present.root.iter_presence().filter(is_newer).filter_map(|key| present.decisions.get(&key.key));
+        let is_newer = |key: &&KeyRecord| key.head.main > self.root.numbers.revision;
+        let newer = present.root.iter_presence().filter(is_newer).filter_map(|key| present.decisions.get(key.key()));
         let mut newer: Vec<_> = newer.collect();
         newer.sort_by_key(|entry| entry.mod_revision);
         for entries in newer.chunk_by(|left, right| left.mod_revision == right.mod_revision) {

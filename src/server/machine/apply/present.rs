@@ -61,11 +61,11 @@ impl Present {
     fn read(root: &Root, has_presence: bool) -> Result<Self, Fault> {
         let mut keys = root.list_decisions();
         if has_presence {
-            keys.extend(root.iter_presence().map(|key| (key.key.clone(), Arc::clone(key))));
+            keys.extend(root.iter_presence().map(|key| (key.copy_key(), key.clone())));
         }
         let source = root.read_source();
-        let read = |key: &KeyRecord| Ok((key.key.clone(), current_key_value(key, source.read_current_value(key)?)));
-        let decisions = keys.values().map(|key| read(key)).collect::<Result<_, Fault>>()?;
+        let read = |key: &KeyRecord| Ok((key.copy_key(), current_key_value(key, source.read_current_value(key)?)));
+        let decisions = keys.values().map(read).collect::<Result<_, Fault>>()?;
         Ok(Self { root: root.clone(), decisions, has_presence })
     }
 
@@ -98,13 +98,13 @@ impl Root {
         self.attached.keys(lease).any(|key| is_claim_key(key, lease))
     }
 
-    pub(crate) fn iter_live(&self, range: &KeyRange) -> impl Iterator<Item = &Arc<KeyRecord>> + use<'_> {
+    pub(crate) fn iter_live(&self, range: &KeyRange) -> impl Iterator<Item = &KeyRecord> + use<'_> {
         self.index.iter(range, Direction::Forward, 0).filter(|key| key.head.is_live())
     }
 
     /// Returns the keys that a restore must not take back: guards, schemas, secret marks, maintenance, claims, and the
     /// instances that are registered on the lease of a claim.
-    fn list_decisions(&self) -> BTreeMap<Bytes, Arc<KeyRecord>> {
+    fn list_decisions(&self) -> BTreeMap<Bytes, KeyRecord> {
         let prefixes = RULE_PREFIXES.map(|prefix| prefix.as_bytes().to_vec());
         let prefixes = prefixes.into_iter().chain(ClaimKind::ALL.map(ClaimKind::key_prefix));
         let ranges = prefixes.map(KeyRange::prefix).chain([KeyRange::key(RESTORE_HOLD_KEY)]);
@@ -114,11 +114,11 @@ impl Root {
         let claiming = self.leases.ids().filter(|id| self.has_claim(*id));
         let of_holders = claiming.flat_map(|id| self.attached.keys(id).filter(move |key| is_kept(key, id)));
         let all = hidden.chain(of_holders.filter_map(|key| self.index.get(key)));
-        all.map(|key| (key.key.clone(), Arc::clone(key))).collect()
+        all.map(|key| (key.copy_key(), key.clone())).collect()
     }
 
     fn has_same_version(&self, key: &KeyRecord) -> bool {
-        self.index.get(&key.key).is_some_and(|own| own.head.hash == key.head.hash && own.head.lease == key.head.lease)
+        self.index.get(key.key()).is_some_and(|own| own.head.hash == key.head.hash && own.lease() == key.lease())
     }
 
     /// Whether `rule` is a secret mark or a schema that covers a value which `present` lacks. A schema can mark values
@@ -126,7 +126,7 @@ impl Root {
     fn covers_older_value(&self, rule: &[u8], present: &Self) -> bool {
         let Some(range) = find_ruled_range(rule) else { return false };
         let pattern = rule.strip_prefix(SECRET_PREFIX.as_bytes()).and_then(|text| KeyPattern::parse(text).ok());
-        let is_covered = |key: &KeyRecord| pattern.as_ref().is_none_or(|pattern| pattern.matches(&key.key));
+        let is_covered = |key: &KeyRecord| pattern.as_ref().is_none_or(|pattern| pattern.matches(key.key()));
         let parts = range.visible_parts();
         parts.iter().flat_map(|part| self.iter_live(part)).any(|key| is_covered(key) && !present.has_same_version(key))
     }
@@ -190,8 +190,7 @@ impl Machine {
             .filter_map(|key| to_instance_key(key))
             .filter(|key| !present.decisions.contains_key(&key[..]))
         {
-            outdated
-                .extend(self.root.iter_live(&KeyRange::key(instance)).map(|key| (key.key.clone(), Arc::clone(key))));
+            outdated.extend(self.root.iter_live(&KeyRange::key(instance)).map(|key| (key.copy_key(), key.clone())));
         }
         let replaced_schemas = self.root.list_replaced_schemas(present)?;
         self.write_without_log(|txn| {
@@ -287,13 +286,8 @@ impl OpenTxn<'_> {
             return self.attach_lease(key, LeaseChoice::Attach(*lease));
         }
         let content_type = entry.content_type.as_deref().map(Arc::from);
-        let write = KeyWrite {
-            key,
-            old: old.as_deref(),
-            value: value.clone(),
-            content_type,
-            lease: LeaseChoice::Attach(*lease),
-        };
+        let write =
+            KeyWrite { key, old: old.as_ref(), value: value.clone(), content_type, lease: LeaseChoice::Attach(*lease) };
         self.write_version(write, KeyOrigin { create_revision: entry.create_revision, version: entry.version })
             .map(drop)
     }
@@ -303,13 +297,13 @@ impl OpenTxn<'_> {
     fn remove_claims(&mut self, lease: LeaseId) -> Result<Vec<(Bytes, Bytes)>, MachineError> {
         let keys = self.machine.root.attached.keys(lease).filter(|key| is_own_claim_key(key));
         let claims: Vec<_> = keys.filter_map(|key| self.machine.root.index.get(key).cloned()).collect();
-        let remove = |claim: Arc<KeyRecord>| {
+        let remove = |claim: KeyRecord| {
             let value = match self.read_source().read_current_value(&claim) {
                 Err(fault) if fault.is_value_damaged() => Bytes::new(),
                 read => read?,
             };
             self.delete_key(&claim, DeleteReason::LeaseRevoked)?;
-            Ok((claim.key.clone(), value))
+            Ok((claim.copy_key(), value))
         };
         claims.into_iter().map(remove).collect()
     }
@@ -341,6 +335,6 @@ impl OpenTxn<'_> {
 
     fn put_key(&mut self, key: &Bytes, value: Bytes, lease: LeaseChoice) -> Result<(), MachineError> {
         let old = self.find_index_entry(key);
-        self.write_key(KeyWrite { key, old: old.as_deref(), value, content_type: None, lease }).map(drop)
+        self.write_key(KeyWrite { key, old: old.as_ref(), value, content_type: None, lease }).map(drop)
     }
 }

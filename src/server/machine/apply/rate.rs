@@ -79,7 +79,7 @@ impl OpenTxn<'_> {
         lease: LeaseId,
     ) -> Result<OpReply, MachineError> {
         let indexed = self.find_index_entry(key);
-        let live = indexed.as_deref().filter(|key| key.head.is_live());
+        let live = indexed.as_ref().filter(|key| key.head.is_live());
         let stored = live.map(|key| self.read_source().read_current_value(key)).transpose()?.unwrap_or_default();
         // Any other value under this key counts as a full bucket.
         let stored = std::str::from_utf8(&stored).unwrap_or_default();
@@ -99,7 +99,7 @@ impl OpenTxn<'_> {
             };
             self.write_key(KeyWrite {
                 key,
-                old: indexed.as_deref(),
+                old: indexed.as_ref(),
                 value: value.into(),
                 content_type: None,
                 lease: LeaseChoice::Implicit { id: lease, ttl_ms },

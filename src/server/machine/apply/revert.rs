@@ -5,7 +5,6 @@ use super::write::KeyWrite;
 use crate::error::MachineError;
 use crate::state::index::{Direction, KeyRecord};
 use crate::writer::Machine;
-use std::sync::Arc;
 use tenure_model::log::Reply;
 use tenure_model::{DeleteReason, LeaseChoice, Rejection, Revert, RevisionEvents};
 
@@ -31,19 +30,19 @@ impl OpenTxn<'_> {
             // If `seen` were compacted, deletes made since then could go unnoticed.
             self.read_source().resolve_read_revision(revert.seen)?;
             if let Some(key) = self.find_revert_conflict(revert)? {
-                return Err(Rejection::ChangedMeanwhile { key: key.key.clone(), revision: key.head.main }.into());
+                return Err(Rejection::ChangedMeanwhile { key: key.copy_key(), revision: key.head.main }.into());
             }
         }
         let (mut written, mut deleted) = (0, 0);
         for change in reverts.iter().flat_map(|revert| &revert.changes) {
             let old = self.find_index_entry(&change.key);
-            let live = old.as_deref().filter(|old| old.head.is_live());
+            let live = old.as_ref().filter(|old| old.head.is_live());
             if let Some((value, content_type)) = &change.value {
                 let before = live.map_or(0, |live| usize::try_from(live.head.value_size).unwrap_or(usize::MAX));
                 self.check_value_size(value.len(), before)?;
                 let content_type = content_type.as_deref().map(|declared| self.machine.content_types.intern(declared));
                 let (value, lease) = (value.clone(), LeaseChoice::Keep);
-                self.write_key(KeyWrite { key: &change.key, old: old.as_deref(), value, content_type, lease })?;
+                self.write_key(KeyWrite { key: &change.key, old: old.as_ref(), value, content_type, lease })?;
                 written += 1;
             } else if let Some(live) = live {
                 self.delete_key(live, DeleteReason::Deleted)?;
@@ -57,12 +56,12 @@ impl OpenTxn<'_> {
     }
 
     /// Returns a key in the range that has changed since the revert was planned, and conflicts with it.
-    fn find_revert_conflict(&self, revert: &Revert) -> Result<Option<Arc<KeyRecord>>, MachineError> {
+    fn find_revert_conflict(&self, revert: &Revert) -> Result<Option<KeyRecord>, MachineError> {
         for part in revert.range.visible_parts() {
             for key in self.machine.root.index.iter(&part, Direction::Forward, revert.seen) {
-                let is_reverted = revert.changes.binary_search_by(|change| change.key.cmp(&key.key)).is_ok();
+                let is_reverted = revert.changes.binary_search_by(|change| change.key[..].cmp(key.key())).is_ok();
                 if revert.leased || is_reverted || self.is_or_was_unleased(key, revert)? {
-                    return Ok(Some(Arc::clone(key)));
+                    return Ok(Some(key.clone()));
                 }
             }
         }
@@ -71,7 +70,7 @@ impl OpenTxn<'_> {
 
     /// Checks whether a changed key exists without a lease now, or did so at `revert.seen`.
     fn is_or_was_unleased(&self, key: &KeyRecord, revert: &Revert) -> Result<bool, MachineError> {
-        if key.head.is_live() && key.head.lease == 0 {
+        if key.head.is_live() && key.lease() == 0 {
             return Ok(true);
         }
         match key.version_at(revert.seen).filter(|before| !before.tombstone) {

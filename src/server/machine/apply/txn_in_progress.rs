@@ -46,11 +46,10 @@ pub(super) struct OpenTxn<'m> {
     pub(super) reply_budget: ReplyBudget,
 }
 
-/// One change to the index. It keeps the new record instead of a clone of its key, because a key whose buffer has been
-/// shared costs 32 more bytes for as long as it exists.
+/// One change to the index.
 struct IndexChange {
-    new: Arc<KeyRecord>,
-    old: Option<Arc<KeyRecord>>,
+    new: KeyRecord,
+    old: Option<KeyRecord>,
 }
 
 /// The version that a write superseded.
@@ -115,7 +114,7 @@ impl<'m> OpenTxn<'m> {
 
     /// Returns a key's index entry from before this transaction, if it has changed since.
     pub(super) fn find_replaced_entry(&self, key: &[u8]) -> Option<&KeyRecord> {
-        self.undo.iter().find(|change| change.new.key == key)?.old.as_deref()
+        self.undo.iter().find(|change| change.new.key() == key)?.old.as_ref()
     }
 
     /// Returns the time and author to record with this transaction's writes.
@@ -148,17 +147,16 @@ impl<'m> OpenTxn<'m> {
         let room = limits::DEAD_VERSIONS_MAX.saturating_sub(machine.dead_versions.len() + self.dead_versions.len());
         let gone = old.count_compacted_versions(machine.root.numbers.compacted).min(room);
         if gone == 0 {
-            return old.history.with_appended(old.head.place());
+            return old.history().with_appended(old.head.place());
         }
-        self.dead_versions.extend((0..gone).map(|at| old.history.get(at)));
-        old.history.without_oldest(gone).with_appended(old.head.place())
+        self.dead_versions.extend((0..gone).map(|at| old.history().get(at)));
+        old.history().without_oldest(gone).with_appended(old.head.place())
     }
 
-    fn insert_index_entry(&mut self, key: KeyRecord) {
-        self.machine.values.start_tracking(&key);
-        self.machine.reset_rule_index_for(&key.key);
-        let new = Arc::new(key);
-        let old = self.machine.root.index.insert(Arc::clone(&new));
+    fn insert_index_entry(&mut self, new: KeyRecord) {
+        self.machine.values.start_tracking(&new);
+        self.machine.reset_rule_index_for(new.key());
+        let old = self.machine.root.index.insert(new.clone());
         if let Some(old) = &old {
             self.machine.values.stop_tracking(old);
         }
@@ -168,7 +166,7 @@ impl<'m> OpenTxn<'m> {
     /// Changes a key's lease without creating a new version of the key.
     pub(super) fn attach_lease(&mut self, key: &Bytes, choice: LeaseChoice) -> Result<(), MachineError> {
         let old = self.find_index_entry(key).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })?;
-        let new = old.with_lease(self.update_lease_attachment(&old.key, old.head.lease, choice)?);
+        let new = old.with_lease(self.update_lease_attachment(key, old.lease(), choice)?);
         self.insert_index_entry(new);
         Ok(())
     }
@@ -264,7 +262,7 @@ impl<'m> OpenTxn<'m> {
             records.iter().zip(&self.superseded).map(|(record, former)| build_event(record, former.place)).collect();
         for IndexChange { old, .. } in self.undo {
             // A previous value is reported as it was written, so do not cache one whose lease has changed since.
-            if let Some(old) = old.filter(|old| old.head.is_live() && !old.slot.has_lease_changed()) {
+            if let Some(old) = old.filter(|old| old.head.is_live() && !old.has_lease_changed) {
                 machine.values.cache_superseded(old);
             }
         }
@@ -276,13 +274,13 @@ impl<'m> OpenTxn<'m> {
         let machine = self.machine;
         machine.pending_records.truncate(self.first_pending);
         for IndexChange { new, old } in self.undo.into_iter().rev() {
-            machine.reset_rule_index_for(&new.key);
+            machine.reset_rule_index_for(new.key());
             let new = match old {
                 Some(old) => {
                     machine.values.start_tracking(&old);
                     machine.root.index.insert(old)
                 }
-                None => machine.root.index.remove(&new.key),
+                None => machine.root.index.remove(new.key()),
             };
             if let Some(new) = new {
                 machine.values.stop_tracking(&new);

@@ -3,17 +3,13 @@
 use super::txn_in_progress::{OpenTxn, SupersededVersion};
 use crate::error::MachineError;
 use crate::read::iter_live_keys;
-use crate::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
+use crate::state::index::{Details, Direction, Head, History, KeyRecord};
 use crate::state::scalars::logical_bytes;
 use crate::state::{hash, leases};
 use bytes::Bytes;
 use std::sync::Arc;
 use tenure_model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection, Revision};
 use tenure_storage::record::{Record, RecordKind};
-
-/// Values up to this size are copied, not shared. A shared buffer needs its own header: 32 bytes after allocator
-/// rounding.
-const COPIED_VALUE_BYTES_MAX: usize = 1024;
 
 pub(super) struct KeyWrite<'a> {
     pub(super) key: &'a Bytes,
@@ -31,7 +27,6 @@ pub(super) struct KeyOrigin {
 }
 
 pub(super) struct WriteResult {
-    /// The index's copy of the key, if it already had one.
     pub(super) key: Bytes,
     pub(super) version: i64,
     pub(super) lease: LeaseId,
@@ -60,9 +55,8 @@ impl OpenTxn<'_> {
     ) -> Result<WriteResult, MachineError> {
         let (main, sub) = (self.main, self.next_sub_revision()?);
         let old = write.old;
-        let live = old.map(|old| &old.head).filter(|head| head.is_live());
-        let key = old.map_or_else(|| write.key.clone(), |old| old.key.clone());
-        let lease = self.update_lease_attachment(&key, live.map_or(0, |head| head.lease), write.lease)?;
+        let live = old.filter(|old| old.head.is_live());
+        let lease = self.update_lease_attachment(write.key, live.map_or(0, KeyRecord::lease), write.lease)?;
         let record = Record {
             main,
             sub,
@@ -71,7 +65,7 @@ impl OpenTxn<'_> {
             version: origin.version,
             lease,
             content_type: write.content_type,
-            key,
+            key: write.key.clone(),
             value: write.value,
             stamp: self.build_stamp(),
         };
@@ -80,8 +74,6 @@ impl OpenTxn<'_> {
             main,
             create: record.create_revision,
             version: record.version,
-            lease,
-            content_type: record.content_type.clone(),
             hash: hash::split_into_halves(hash),
             value_size: u32::try_from(record.value.len())
                 .map_err(|_| MachineError::invariant("a value above 4 GiB"))?,
@@ -107,10 +99,9 @@ impl OpenTxn<'_> {
             root.sum.remove(hash::join_halves(old.head.hash));
             former.bytes = bytes;
         }
-        let slot =
-            if head.is_live() { ValueSlot::with_value(copy_if_small(&record.value)) } else { ValueSlot::default() };
-        let key = old.map_or_else(|| copy_if_small(&record.key), |old| old.key.clone());
-        self.record_write(KeyRecord { key, head, history, slot }, record, former);
+        let details = Details { lease: record.lease, content_type: record.content_type.clone(), history };
+        let key = KeyRecord::new(&record.key, head, details, self.machine.values.choose_caching(&record.value));
+        self.record_write(key, record, former);
     }
 
     pub(super) fn delete_range(
@@ -120,7 +111,7 @@ impl OpenTxn<'_> {
         prev_kv: bool,
     ) -> Result<DeleteResult, MachineError> {
         // Until this transaction commits, its writes are at a revision above the store's.
-        let found: Vec<Arc<KeyRecord>> = iter_live_keys(&self.machine.root, range, Direction::Forward, self.main, 0)
+        let found: Vec<KeyRecord> = iter_live_keys(&self.machine.root, range, Direction::Forward, self.main, 0)
             .map(|live| live.key.clone())
             .collect();
         // Deleting a parked instance cancels its return, although no key is deleted and no revision is created.
@@ -139,7 +130,8 @@ impl OpenTxn<'_> {
 
     pub(super) fn delete_key(&mut self, old: &KeyRecord, reason: DeleteReason) -> Result<(), MachineError> {
         let (main, sub) = (self.main, self.next_sub_revision()?);
-        self.update_lease_attachment(&old.key, old.head.lease, LeaseChoice::Detach)?;
+        let key = old.copy_key();
+        self.update_lease_attachment(&key, old.lease(), LeaseChoice::Detach)?;
         let record = Record {
             main,
             sub,
@@ -148,14 +140,14 @@ impl OpenTxn<'_> {
             version: 0,
             lease: 0,
             content_type: None,
-            key: old.key.clone(),
+            key,
             value: Bytes::new(),
             stamp: self.build_stamp(),
         };
-        let head = Head { main, create: 0, version: 0, lease: 0, content_type: None, hash: [0; 2], value_size: 0, sub };
+        let head = Head { main, create: 0, version: 0, hash: [0; 2], value_size: 0, sub };
         // A tombstone counts as history from the start. It outlives its own compaction by one revision, which is not
         // counted.
-        self.superseded_bytes += logical_bytes(old.key.len(), 0, None);
+        self.superseded_bytes += logical_bytes(old.key().len(), 0, None);
         self.push_new_version(Some(old), head, record);
         Ok(())
     }
@@ -219,11 +211,5 @@ impl OpenTxn<'_> {
 
 pub(crate) fn current_version_bytes(key: &KeyRecord) -> u64 {
     let value = usize::try_from(key.head.value_size).unwrap_or(usize::MAX);
-    logical_bytes(key.key.len(), value, key.head.content_type.as_deref())
-}
-
-/// Copies a small value and shares a large one. For small values, a copy is cheaper than the lasting overhead of
-/// sharing.
-fn copy_if_small(value: &Bytes) -> Bytes {
-    if value.len() <= COPIED_VALUE_BYTES_MAX { Bytes::copy_from_slice(value) } else { value.clone() }
+    logical_bytes(key.key().len(), value, key.content_type().as_deref())
 }

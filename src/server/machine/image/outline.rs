@@ -5,7 +5,7 @@
 
 use super::write_table;
 use crate::state::hash;
-use crate::state::index::{self, Direction, Head, KeyRecord};
+use crate::state::index::{self, Caching, Details, Direction, Head, KeyRecord};
 use crate::state::root::Root;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -45,17 +45,18 @@ pub(super) struct PortableHead {
 }
 
 impl PortableHead {
-    fn new(head: &Head, value: Option<Bytes>) -> Self {
-        let Head { main, sub, create, version, value_size, .. } = *head;
-        let (content_type, hash) = (head.content_type.as_deref().map(str::to_owned), hash::join_halves(head.hash));
+    fn new(key: &KeyRecord, value: Option<Bytes>) -> Self {
+        let Head { main, sub, create, version, value_size, hash } = key.head;
+        let (content_type, hash) = (key.content_type().as_deref().map(str::to_owned), hash::join_halves(hash));
         Self { place: (main, sub), create, version, content_type, hash, value_size, value }
     }
 
     /// The lease is left at 0, because the image has a table of attachments.
-    pub(super) fn into_head(self) -> Head {
+    pub(super) fn into_record(self, key: &[u8]) -> KeyRecord {
         let Self { place: (main, sub), create, version, value_size, .. } = self;
-        let (content_type, hash) = (self.content_type.map(Into::into), hash::split_into_halves(self.hash));
-        Head { main, create, version, lease: 0, content_type, hash, value_size, sub }
+        let head = Head { main, create, version, hash: hash::split_into_halves(self.hash), value_size, sub };
+        let details = Details { content_type: self.content_type.map(Into::into), ..Details::default() };
+        KeyRecord::new(key, head, details, Caching::Later)
     }
 }
 
@@ -76,10 +77,10 @@ fn outline_key(root: &Root, key: &KeyRecord, lost: &LostRecords, is_covered: imp
         is_covered((at.main, at.sub)) && key.is_version_retained(at.main, at.sub, root.numbers.compacted)
     };
     let find_value = || lost.get(&(key.head.main, key.head.sub))?.value.clone();
-    let mut head = is_wanted(&key.head.place()).then(|| PortableHead::new(&key.head, find_value()));
+    let mut head = is_wanted(&key.head.place()).then(|| PortableHead::new(key, find_value()));
     let older: Vec<_> = key.versions().skip(1).filter(is_wanted).map(|at| ((at.main, at.sub), at.tombstone)).collect();
     let chunks = older.chunks(VERSIONS_MAX).chain((older.is_empty() && head.is_some()).then_some(&[][..]));
-    chunks.map(|older| Outline { key: key.key.clone(), head: head.take(), older: older.to_vec() }).collect()
+    chunks.map(|older| Outline { key: key.copy_key(), head: head.take(), older: older.to_vec() }).collect()
 }
 
 /// Emits the outlines of the records in `spans` that are not lost.

@@ -41,7 +41,7 @@ impl View {
     pub fn list_guards_and_schemas(&self) -> BTreeMap<Bytes, Bytes> {
         let (ranges, source) = ([GUARD_PREFIX, SCHEMA_PREFIX].map(KeyRange::prefix), self.root.read_source());
         let keys = ranges.iter().flat_map(|range| self.root.iter_live(range));
-        keys.map(|key| (key.key.clone(), source.read_current_value(key).unwrap_or_default())).collect()
+        keys.map(|key| (key.copy_key(), source.read_current_value(key).unwrap_or_default())).collect()
     }
 
     /// Whether this store has never had a key.

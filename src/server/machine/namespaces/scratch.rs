@@ -7,7 +7,7 @@
 use super::Machines;
 use crate::image::restore::{Indexing, RestoredMachines};
 use crate::repair::Repair;
-use crate::state::index::{KeyRecord, ValueSlot};
+use crate::state::index::{Caching, KeyRecord};
 use crate::state::root::Root;
 use crate::state::values::ValueCache;
 use crate::writer::{Machine, Options};
@@ -49,17 +49,10 @@ impl Machines {
             self.update_store(changes.namespace, |Machine { root, .. }| {
                 for event in changes.events.iter().flat_map(|revision| &*revision.events) {
                     let Some(own) = root.index.get(&event.kv.key) else { continue };
-                    let KeyRecord { key, head, history, .. } = &**own;
-                    let shared = live.find_covering_entry(own, head.main).filter(|live| live.head.lease == head.lease);
-                    let without_value = || {
-                        Arc::new(KeyRecord {
-                            key: key.clone(),
-                            head: head.clone(),
-                            history: history.clone(),
-                            slot: ValueSlot::default(),
-                        })
-                    };
-                    root.index.insert(shared.map_or_else(without_value, Arc::clone));
+                    let shared =
+                        live.find_covering_entry(own, own.head.main).filter(|live| live.lease() == own.lease());
+                    let without_value = || KeyRecord::new(own.key(), own.head, own.details().clone(), Caching::Later);
+                    root.index.insert(shared.map_or_else(without_value, KeyRecord::clone));
                 }
             });
         }

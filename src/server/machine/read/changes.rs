@@ -63,8 +63,8 @@ impl ReadSource<'_> {
                 None => self.read_history_item(key, place, op.keys_only)?,
             };
             let value = if let HistoryItem::Put(kv, _) = &item { kv.value.len() } else { 0 };
-            bytes += ENTRY_OVERHEAD_BYTES + key.key.len() + value;
-            page.items.push(Changed { key: key.key.clone(), item });
+            bytes += ENTRY_OVERHEAD_BYTES + key.key().len() + value;
+            page.items.push(Changed { key: key.copy_key(), item });
         }
         Ok(page)
     }

@@ -26,7 +26,7 @@ impl ReadSource<'_> {
         let changed = changed.flat_map(|part| self.root.index.iter(&part, Direction::Forward, older));
         for (looks, key) in changed.enumerate() {
             if looks == SCANNED_KEYS_MAX || page.items.len() == limit || bytes >= op.bytes_max {
-                page.next = Some(key.key.clone());
+                page.next = Some(key.copy_key());
                 break;
             }
             // Find the key's last change between the two revisions.
@@ -43,7 +43,7 @@ impl ReadSource<'_> {
                 Err(fault) if allows_loss && fault.is_value_lost() => Stamp::default(),
                 record => record?.stamp.clone(),
             };
-            page.items.push(Difference { key: key.key.clone(), before, after, revision: last.main, stamp });
+            page.items.push(Difference { key: key.copy_key(), before, after, revision: last.main, stamp });
         }
         Ok(page)
     }

@@ -35,8 +35,10 @@ impl<'a> ReadSource<'a> {
         };
         let keys =
             self.find_enclosing_guard_keys(&start).into_iter().chain(self.iter_guard_keys(&inside, Direction::Forward));
-        keys.filter_map(|key| self.read_current_value(key).map(|value| Guard::from_entry(&key.key, &value)).transpose())
-            .collect()
+        keys.filter_map(|key| {
+            self.read_current_value(key).map(|value| Guard::from_entry(key.key(), &value)).transpose()
+        })
+        .collect()
     }
 
     /// Returns the guard keys that `key` begins with, longest first.
@@ -45,8 +47,8 @@ impl<'a> ReadSource<'a> {
         loop {
             let up_to_key = KeyRange { start: GUARDS_START, end: Some([key, &[0]].concat().into()) };
             let Some(nearest) = self.iter_guard_keys(&up_to_key, Direction::Backward).next() else { return found };
-            let common = nearest.key.iter().zip(key).take_while(|(left, right)| left == right).count();
-            if common == nearest.key.len() {
+            let common = nearest.key().iter().zip(key).take_while(|(left, right)| left == right).count();
+            if common == nearest.key().len() {
                 found.push(nearest);
                 key = &key[..common - 1];
             } else {
@@ -58,7 +60,7 @@ impl<'a> ReadSource<'a> {
 
     fn iter_guard_keys(&self, range: &KeyRange, direction: Direction) -> impl Iterator<Item = &'a KeyRecord> + use<'a> {
         let keys = self.root.index.iter(range, direction, 0).skip_deleted_by(self.newest);
-        keys.map(|key| &**key).filter(|key| key.head.is_live())
+        keys.filter(|key| key.head.is_live())
     }
 }
 

@@ -64,8 +64,8 @@ impl ReadSource<'_> {
             let range = rest.range.clone();
             let visible = iter_live_keys(self.root, &range, direction, revision, newer_than);
             // The requested range decides whether a key is hidden, not the point where a page resumes.
-            for live in visible.filter(|live| op.range.contains_visible(&live.key.key)) {
-                let is_match = pattern.is_none_or(|pattern| pattern.matches(&live.key.key));
+            for live in visible.filter(|live| op.range.contains_visible(live.key.key())) {
+                let is_match = pattern.is_none_or(|pattern| pattern.matches(live.key.key()));
                 let ends_page = if is_match { filling.is_full() } else { !filling.can_skip_more() };
                 if ends_page {
                     filling.page.next = Some(rest.next_page_cursor(direction));
@@ -74,18 +74,18 @@ impl ReadSource<'_> {
                 }
                 if !is_match {
                     filling.skipped_keys += 1;
-                    filling.skipped_bytes += live.key.key.len();
-                    rest.last_key = Some(live.key.key.clone());
+                    filling.skipped_bytes += live.key.key().len();
+                    rest.last_key = Some(live.key.key());
                     continue;
                 }
                 if let Some(group) =
-                    op.delimiter.as_ref().and_then(|delimiter| find_common_prefix(delimiter, &live.key.key))
+                    op.delimiter.as_ref().and_then(|delimiter| find_common_prefix(delimiter, live.key.key()))
                 {
                     rest.skip_common_prefix(&group, direction);
                     filling.add_common_prefix(group);
                     continue 'seek;
                 }
-                rest.last_key = Some(live.key.key.clone());
+                rest.last_key = Some(live.key.key());
                 self.add_to_page(filling, live)?;
             }
             return Ok(());
@@ -148,13 +148,13 @@ impl<'a> PageBuilder<'a> {
 }
 
 /// The part of the range that has not been visited yet.
-struct RemainingRange {
+struct RemainingRange<'a> {
     range: KeyRange,
     /// The last key returned or skipped since `range` was updated.
-    last_key: Option<Bytes>,
+    last_key: Option<&'a [u8]>,
 }
 
-impl RemainingRange {
+impl RemainingRange<'_> {
     fn new(op: &ListOp) -> Self {
         let mut range = op.range.clone();
         if let Some(resume) = &op.resume {
@@ -180,21 +180,21 @@ impl RemainingRange {
     }
 
     fn next_page_cursor(&self, direction: Direction) -> Bytes {
-        match (direction, &self.last_key) {
+        match (direction, self.last_key) {
             (Direction::Forward, None) => self.range.start.clone(),
             (Direction::Forward, Some(key)) => key.iter().copied().chain([0]).collect(),
             (Direction::Backward, None) => self.range.end.clone().unwrap_or_default(),
-            (Direction::Backward, Some(key)) => key.clone(),
+            (Direction::Backward, Some(key)) => Bytes::copy_from_slice(key),
         }
     }
 }
 
 /// Returns the key up to and including the first delimiter after the listing's prefix.
-fn find_common_prefix(delimiter: &Delimiter, key: &Bytes) -> Option<Bytes> {
+fn find_common_prefix(delimiter: &Delimiter, key: &[u8]) -> Option<Bytes> {
     if delimiter.bytes.is_empty() {
         return None;
     }
     let behind = key.get(delimiter.prefix_len..)?;
     let at = behind.windows(delimiter.bytes.len()).position(|window| window == &delimiter.bytes[..])?;
-    Some(key.slice(..delimiter.prefix_len + at + delimiter.bytes.len()))
+    Some(Bytes::copy_from_slice(&key[..delimiter.prefix_len + at + delimiter.bytes.len()]))
 }

@@ -111,8 +111,8 @@ impl ReadSource<'_> {
     pub(crate) fn reject_hidden_compares(&self, txn: &Txn) -> Result<(), Rejection> {
         for compare in txn.compares.iter().filter(|compare| matches!(compare.target, CompareTarget::Value(_))) {
             let mut keys = iter_live_keys(self.root, &compare.range, Direction::Forward, self.newest, 0);
-            if let Some(hidden) = keys.find(|live| self.hides(&live.key.key, live.place.main)) {
-                return Err(Rejection::secret_hidden(&hidden.key.key));
+            if let Some(hidden) = keys.find(|live| self.hides(live.key.key(), live.place.main)) {
+                return Err(Rejection::secret_hidden(&hidden.key.copy_key()));
             }
         }
         txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {

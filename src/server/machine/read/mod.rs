@@ -26,7 +26,7 @@ pub use authority::{NeedsRights, RequiredRights};
 pub(crate) use events::build_event;
 pub use masked::{Mask, MaskedView};
 pub use queue::{QueueOrder, QueuedKey};
-pub(crate) use range::{LiveKey, iter_live_keys};
+pub(crate) use range::{LiveKey, count_live_keys, iter_live_keys};
 pub use rights::NarrowRight;
 pub use usage::LimitUsage;
 pub use view::{Credentials, Reader, View};
@@ -72,7 +72,7 @@ impl ReadSource<'_> {
 
     /// A key's newest value.
     pub(crate) fn read_current_value(&self, key: &KeyRecord) -> Result<Bytes, Fault> {
-        if let Some(value) = key.slot.get() {
+        if let Some(value) = key.find_cached_value() {
             return Ok(value);
         }
         let find_rescued = || self.root.values.store.find_missing((key.head.main, key.head.sub))?.value;
@@ -113,12 +113,12 @@ impl ReadSource<'_> {
         place: VersionRef,
         keys_only: bool,
     ) -> Result<KeyValue, MachineError> {
-        let is_hidden = self.hides(&key.key, place.main);
+        let is_hidden = self.hides(key.key(), place.main);
         let kv = if key.head.place() == place {
             current_key_value(key, if keys_only || is_hidden { Bytes::new() } else { self.read_current_value(key)? })
         } else {
             let stored = record_to_key_value(&*self.fetch_record(place)?, keys_only);
-            KeyValue { key: key.key.clone(), value: detach_from_block(&stored.value), ..stored }
+            KeyValue { key: key.copy_key(), value: detach_from_block(&stored.value), ..stored }
         };
         Ok(if is_hidden { kv.into_masked() } else { kv })
     }
@@ -139,14 +139,14 @@ fn detach_from_block(value: &Bytes) -> Bytes {
 pub(crate) fn current_key_value(key: &KeyRecord, value: Bytes) -> KeyValue {
     let head = &key.head;
     KeyValue {
-        key: key.key.clone(),
+        key: key.copy_key(),
         value,
         value_size: u64::from(head.value_size),
-        content_type: head.content_type.as_deref().map(str::to_owned),
+        content_type: key.content_type().as_deref().map(str::to_owned),
         create_revision: head.create,
         mod_revision: head.main,
         version: head.version,
-        lease: head.lease,
+        lease: key.lease(),
     }
 }
 

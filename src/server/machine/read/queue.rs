@@ -47,9 +47,9 @@ impl QueueOrder {
     }
 
     /// How many entries are ahead of this key.
-    pub fn position(&self, key: &Bytes) -> Option<usize> {
+    pub fn position(&self, key: &[u8]) -> Option<usize> {
         let token = *self.tokens.get(key)?;
-        Some(self.entries.partition_point(|entry| (entry.token, &entry.key) < (token, key)))
+        Some(self.entries.partition_point(|entry| (entry.token, &entry.key[..]) < (token, key)))
     }
 
     /// Updates the order to `revision`, which may be older or newer than the current one.
@@ -76,9 +76,9 @@ impl QueueOrder {
         }
         for part in self.range.visible_parts() {
             for record in view.root.index.iter(&part, Direction::Forward, revision.min(self.revision)) {
-                if let Some(position) = self.position(&record.key) {
+                if let Some(position) = self.position(record.key()) {
                     self.entries.remove(position);
-                    self.tokens.remove(&record.key);
+                    self.tokens.remove(record.key());
                 }
                 if let Some(live) = find_live_version(record, revision) {
                     let entry = read_entry(view, live)?;
@@ -93,20 +93,20 @@ impl QueueOrder {
 
 fn read_entry(view: &View, live: LiveKey<'_>) -> Result<QueuedKey, Failure> {
     let kv = view.read_source().read_key_value(live.key, live.place, false)?;
-    Ok(QueuedKey { token: kv.create_revision, key: live.key.key.clone(), permits: parse_permits(&kv.value) })
+    Ok(QueuedKey { token: kv.create_revision, key: live.key.copy_key(), permits: parse_permits(&kv.value) })
 }
 
 impl View {
     /// Returns the lease that blocks all claims after a restore, until it has expired.
     pub fn find_restore_hold(&self) -> Option<LeaseId> {
-        self.root.index.get(RESTORE_HOLD_KEY.as_bytes()).map(|key| key.head.lease).filter(|lease| *lease != 0)
+        self.root.index.get(RESTORE_HOLD_KEY.as_bytes()).map(|key| key.lease()).filter(|lease| *lease != 0)
     }
 
     /// Whether this key is a claim that was last written before `revision`. A restore never brings back a claim as it
     /// was, so such a key has had no event since then.
     pub fn is_claim_unchanged_since(&self, key: &Bytes, revision: Revision) -> bool {
-        let head = self.root.index.get(key).map(|found| &found.head);
-        head.is_some_and(|head| head.lease != 0 && head.main < revision && is_claim_key(key, head.lease))
+        let found = self.root.index.get(key);
+        found.is_some_and(|found| found.lease() != 0 && found.head.main < revision && is_claim_key(key, found.lease()))
     }
 
     /// Counts the entries of a queue without visiting them.

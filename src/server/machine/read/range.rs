@@ -8,7 +8,6 @@ use crate::state::root::Root;
 use crate::state::scalars::Numbers;
 use bytes::Bytes;
 use std::cmp::Ordering;
-use std::sync::Arc;
 use tenure_model::log::{ReplyBudget, ReplyEncoding};
 use tenure_model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Rejection, Revision, SortOrder};
 
@@ -18,7 +17,7 @@ pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
 /// A key that exists at the revision being read, with its version at that revision.
 #[derive(Clone, Copy)]
 pub(crate) struct LiveKey<'a> {
-    pub key: &'a Arc<KeyRecord>,
+    pub key: &'a KeyRecord,
     pub place: VersionRef,
 }
 
@@ -40,7 +39,7 @@ pub(crate) fn iter_live_keys<'a>(
         .filter_map(move |key| find_live_version(key, revision).filter(|live| live.place.main > newer_than))
 }
 
-pub(super) fn find_live_version(key: &Arc<KeyRecord>, revision: Revision) -> Option<LiveKey<'_>> {
+pub(super) fn find_live_version(key: &KeyRecord, revision: Revision) -> Option<LiveKey<'_>> {
     let place = key.version_at(revision).filter(|place| !place.tombstone)?;
     Some(LiveKey { key, place })
 }
@@ -58,9 +57,9 @@ pub(super) fn estimate_reply_bytes(source: &ReadSource<'_>, op: &RangeOp) -> u64
     let reads_values = !op.keys_only || op.sort == RangeSort::Value;
     let measure = |live: LiveKey<'_>| {
         let candidate = Candidate { live, create: live.key.head.create, rank: 0, value: Bytes::new() };
-        let has_value = reads_values && !source.hides(&live.key.key, live.place.main);
+        let has_value = reads_values && !source.hides(live.key.key(), live.place.main);
         let value_bytes = if has_value { u64::from(live.key.head.value_size) } else { 0 };
-        let name_bytes = live.key.key.len() + live.key.head.content_type.as_deref().map_or(0, str::len);
+        let name_bytes = live.key.key().len() + live.key.content_type().as_deref().map_or(0, str::len);
         matches_revision_filters(op, &candidate).then_some(ReplyEncoding::ENTRY_BYTES + name_bytes as u64 + value_bytes)
     };
     if let Some(key) = op.range.single_key() {
@@ -166,8 +165,8 @@ impl ReadSource<'_> {
         sort: RangeSort,
         needs_create: bool,
     ) -> Result<Candidate<'a>, MachineError> {
-        if sort == RangeSort::Value && self.hides(&live.key.key, live.place.main) {
-            return Err(Rejection::secret_hidden(&live.key.key).into());
+        if sort == RangeSort::Value && self.hides(live.key.key(), live.place.main) {
+            return Err(Rejection::secret_hidden(&live.key.copy_key()).into());
         }
         let head = &live.key.head;
         let mut candidate = Candidate { live, create: head.create, rank: 0, value: Bytes::new() };

@@ -9,7 +9,6 @@ use crate::levels;
 use crate::state::auth::User;
 use crate::state::index::Direction;
 use crate::state::root::Root;
-use bytes::Bytes;
 use std::borrow::Cow;
 use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
 use tenure_model::auth::qualified_names::is_same_owner;
@@ -132,13 +131,13 @@ impl UserRights<'_> {
         if !range.start.starts_with(HIDDEN_PREFIX) || !self.has_level(levels::GUARDS) {
             return Vec::new();
         }
-        let to_prefix = |key: &Bytes| Some(KeyRange::prefix(key.strip_prefix(GUARD_PREFIX.as_bytes())?.to_vec()));
+        let to_prefix = |key: &[u8]| Some(KeyRange::prefix(key.strip_prefix(GUARD_PREFIX.as_bytes())?.to_vec()));
         if let Some(key) = range.single_key() {
             return to_prefix(key).into_iter().collect();
         }
         let guards = KeyRange::prefix(GUARD_PREFIX);
         let guards = iter_live_keys(self.root, &guards, Direction::Forward, self.root.numbers.revision, 0);
-        guards.filter(|guard| range.contains(&guard.key.key)).filter_map(|guard| to_prefix(&guard.key.key)).collect()
+        guards.filter(|guard| range.contains(guard.key.key())).filter_map(|guard| to_prefix(guard.key.key())).collect()
     }
 
     /// Returns the instances whose maintenance a write to `range` can start or end.
@@ -151,7 +150,7 @@ impl UserRights<'_> {
             return to_instance_range(range).filter(|_| maintenance.contains(key)).into_iter().collect();
         }
         let keys = iter_live_keys(self.root, &maintenance, Direction::Forward, self.root.numbers.revision, 0);
-        let keys = keys.map(|found| found.key.key.clone()).filter(|key| range.contains(key));
+        let keys = keys.map(|found| found.key.copy_key()).filter(|key| range.contains(key));
         keys.filter_map(|key| to_instance_range(&KeyRange::key(key))).collect()
     }
 
@@ -169,7 +168,7 @@ impl UserRights<'_> {
             Some(key) => find_ruled_range(key).into_iter().collect(),
             None => {
                 let rules = list_rules(SCHEMA_PREFIX).chain(list_rules(SECRET_PREFIX));
-                rules.filter_map(|rule| find_ruled_range(&rule.key.key)).collect()
+                rules.filter_map(|rule| find_ruled_range(rule.key.key())).collect()
             }
         };
         // To remove a schema that a restore has kept unmasks values.
@@ -206,7 +205,7 @@ impl UserRights<'_> {
 
     /// Returns a key's lease, 0 if it has no lease, or `None` if the key does not exist.
     fn find_key_lease(&self, key: &[u8]) -> Option<LeaseId> {
-        self.root.index.get(key).filter(|key| key.head.is_live()).map(|key| key.head.lease)
+        self.root.index.get(key).filter(|key| key.head.is_live()).map(|key| key.lease())
     }
 
     /// Whether the right to take claims covers an operation that runs only if `guards` hold.

@@ -77,7 +77,7 @@ impl ReadSource<'_> {
             if skips_lost && self.is_value_lost(live.key) {
                 continue;
             }
-            let entry = match self.hides(&live.key.key, live.place.main) {
+            let entry = match self.hides(live.key.key(), live.place.main) {
                 true => current_key_value(live.key, Bytes::new()).into_masked(),
                 false => current_key_value(live.key, self.read_current_value(live.key)?),
             };
@@ -153,7 +153,7 @@ impl View {
     /// can be read.
     pub fn list_schema_versions(&self, scope: &Scope, since: Revision) -> Vec<(Bytes, Revision)> {
         let (mut found, mut ended_at) = (Vec::new(), Revision::MAX);
-        let locate = |key: &KeyRecord, revision: Revision| (key.key.clone(), revision.max(self.compacted_revision()));
+        let locate = |key: &KeyRecord, revision: Revision| (key.copy_key(), revision.max(self.compacted_revision()));
         let restored =
             self.root.index.iter(&KeyRange::prefix(scope.to_restored_schema_prefix()), Direction::Forward, 0);
         found.extend(
@@ -182,7 +182,8 @@ impl View {
         let end = range.end.as_ref().map(shift).or_else(|| prefix_end(SECRET_PREFIX.as_bytes()));
         let mut marks = self.root.index.iter(&KeyRange { start: shift(&range.start), end }, Direction::Forward, 0);
         !range.start.starts_with(HIDDEN_PREFIX)
-            && marks.any(|mark| is_plain_name(&mark.key[SECRET_PREFIX.len()..]) && self.has_mark_lasted_until(mark, 0))
+            && marks
+                .any(|mark| is_plain_name(&mark.key()[SECRET_PREFIX.len()..]) && self.has_mark_lasted_until(mark, 0))
     }
 
     fn has_mark_lasted_until(&self, mark: &KeyRecord, revision: Revision) -> bool {
@@ -206,8 +207,8 @@ impl View {
     }
 
     /// Returns the keys in a range that were written or deleted after a revision.
-    pub fn list_keys_changed_after(&self, range: &KeyRange, revision: Revision) -> impl Iterator<Item = &Bytes> {
-        self.root.index.iter(range, Direction::Forward, revision).map(|key| &key.key)
+    pub fn list_keys_changed_after(&self, range: &KeyRange, revision: Revision) -> impl Iterator<Item = Bytes> {
+        self.root.index.iter(range, Direction::Forward, revision).map(KeyRecord::copy_key)
     }
 
     /// Whether no writer that has lost an earlier race for these scopes is still waiting to retry.

@@ -451,7 +451,7 @@ impl View {
     /// `Compacted` if the version was removed meanwhile.
     pub fn read_previous_version(&self, prev: PrevRef) -> Result<KeyValue, Failure> {
         if let Some(key) = self.root.values.find_superseded(prev.main, prev.sub)
-            && let Some(value) = key.slot.get()
+            && let Some(value) = key.find_cached_value()
         {
             return Ok(current_key_value(&key, value));
         }

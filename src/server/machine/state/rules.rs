@@ -31,7 +31,7 @@ pub(crate) struct SecretPattern {
 }
 
 fn iter_rules<'a>(index: &'a Index, prefix: &'static str) -> impl Iterator<Item = (&'a [u8], &'a Head)> {
-    index.iter(&KeyRange::prefix(prefix), Direction::Forward, 0).map(|key| (&key.key[prefix.len()..], &key.head))
+    index.iter(&KeyRange::prefix(prefix), Direction::Forward, 0).map(|key| (&key.key()[prefix.len()..], &key.head))
 }
 
 fn collect_scopes(index: &Index, is_wanted: impl Fn(&Head) -> bool) -> Vec<Scope> {

@@ -1,13 +1,15 @@
 //! The value cache in front of the block store: memory accounting, eviction, and previous values.
 //!
-//! Current values are cached in the index itself (`ValueSlot`), under a byte budget enforced by CLOCK eviction. Once the
-//! cache is full, a value gets in only if it is read twice within a short time, so a scan pushes nothing out.
+//! Current values are cached in the index itself, under a byte budget. Small values may take half of it inline, as part of
+//! their keys' records, where they stay until they are replaced. The others are in slots, and CLOCK eviction keeps those
+//! within the rest. Once the cache is full, a value gets in only if it is read twice within a short time, so a scan pushes
+//! nothing out.
 //! Superseded versions are kept for a while if watchers have recently asked for previous values.
 //!
 //! Invariant: everything cached is in the block store, or will be once the current batch is appended. Losing it costs
 //! time but never changes a reply.
 
-use super::index::{Direction, Index, KeyRecord, VersionRef};
+use super::index::{Caching, Direction, INLINE_VALUE_BYTES_MAX, Index, KeyRecord, MemoryChange, ValueSlot, VersionRef};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
@@ -22,6 +24,9 @@ const SUPERSEDED_OVERHEAD_BYTES: u64 = 256;
 const SUPERSEDED_BYTES_MAX: u64 = 16 << 20;
 /// Superseded versions take at most one part in this many of the budget, on top of it.
 const SUPERSEDED_SHARE: u64 = 8;
+/// Values up to this size are copied, not shared. A shared buffer needs its own header: 32 bytes after allocator
+/// rounding.
+const COPIED_VALUE_BYTES_MAX: usize = 1024;
 /// What a miss counts at least.
 const ENTRY_BYTES_MIN: u64 = 128;
 /// The unit of the clock that counts missed bytes.
@@ -37,9 +42,9 @@ const SWEEP_KEYS_MAX: usize = 16 << 10;
 #[derive(Debug, Clone)]
 struct ByteWeighter;
 
-impl Weighter<(Revision, u32), Arc<KeyRecord>> for ByteWeighter {
-    fn weight(&self, _: &(Revision, u32), key: &Arc<KeyRecord>) -> u64 {
-        let name = u64::try_from(key.key.len()).unwrap_or(u64::MAX / 4);
+impl Weighter<(Revision, u32), KeyRecord> for ByteWeighter {
+    fn weight(&self, _: &(Revision, u32), key: &KeyRecord) -> u64 {
+        let name = u64::try_from(key.key().len()).unwrap_or(u64::MAX / 4);
         SUPERSEDED_OVERHEAD_BYTES + name + u64::from(key.head.value_size)
     }
 }
@@ -48,7 +53,9 @@ impl Weighter<(Revision, u32), Arc<KeyRecord>> for ByteWeighter {
 #[derive(Debug)]
 struct SharedBudget {
     budget: u64,
+    /// The bytes of inline values are part of these.
     used_bytes: AtomicU64,
+    inline_bytes: AtomicU64,
     store_count: AtomicU64,
     /// The bytes that readers have missed while the cache was full.
     missed_bytes: AtomicU64,
@@ -56,7 +63,13 @@ struct SharedBudget {
 
 impl SharedBudget {
     fn new(budget: u64) -> Arc<Self> {
-        Arc::new(Self { budget, used_bytes: 0.into(), store_count: 0.into(), missed_bytes: 0.into() })
+        Arc::new(Self {
+            budget,
+            used_bytes: 0.into(),
+            inline_bytes: 0.into(),
+            store_count: 0.into(),
+            missed_bytes: 0.into(),
+        })
     }
 }
 
@@ -68,7 +81,9 @@ pub(crate) struct ValueCache {
     is_untracked: bool,
     /// The bytes held by the slots of the newest index.
     used_bytes: AtomicU64,
-    superseded: Cache<(Revision, u32), Arc<KeyRecord>, ByteWeighter>,
+    /// The bytes of its inline values.
+    inline_bytes: AtomicU64,
+    superseded: Cache<(Revision, u32), KeyRecord, ByteWeighter>,
     /// The number of versions superseded since a previous value was last requested.
     writes_since_prev_read: AtomicU64,
     /// The revision up to which the block store has been trimmed.
@@ -102,6 +117,7 @@ impl ValueCache {
             shared: room,
             is_untracked: false,
             used_bytes: AtomicU64::new(0),
+            inline_bytes: AtomicU64::new(0),
             superseded: Cache::with_weighter(former, former_bytes, ByteWeighter),
             writes_since_prev_read: AtomicU64::new(WRITES_WITHOUT_PREV_READ_MAX),
             trimmed_revision: AtomicI64::new(0),
@@ -124,17 +140,38 @@ impl ValueCache {
         self.trimmed_revision.store(upto, Ordering::Relaxed);
     }
 
+    /// Returns how many more bytes of values may be inline.
+    pub(crate) fn inline_room(&self) -> u64 {
+        (self.shared.budget / 2).saturating_sub(load_byte_count(&self.shared.inline_bytes))
+    }
+
+    /// Decides where to keep a value that is being written.
+    pub(crate) fn choose_caching<'a>(&self, value: &'a Bytes) -> Caching<'a> {
+        match value.len() {
+            bytes if bytes <= INLINE_VALUE_BYTES_MAX && (bytes as u64) < self.inline_room() => Caching::Inline(value),
+            ..=COPIED_VALUE_BYTES_MAX => Caching::Slot(Bytes::copy_from_slice(value)),
+            _ => Caching::Slot(value.clone()),
+        }
+    }
+
     /// Starts counting the cached value of a key that enters the newest index.
     pub(crate) fn start_tracking(&self, key: &KeyRecord) {
-        if !self.is_untracked {
-            self.record_memory_change(key.slot.set_counted(true));
-        }
+        self.set_counted(key, true);
     }
 
     /// Stops counting the cached value of a key that has left the newest index.
     pub(crate) fn stop_tracking(&self, key: &KeyRecord) {
-        if !self.is_untracked {
-            self.record_memory_change(key.slot.set_counted(false));
+        self.set_counted(key, false);
+    }
+
+    fn set_counted(&self, key: &KeyRecord, is_counted: bool) {
+        match key.slot() {
+            _ if self.is_untracked => {}
+            Some(slot) => self.record_memory_change(slot.set_counted(is_counted)),
+            None => {
+                let counters = [&self.inline_bytes, &self.shared.inline_bytes, &self.shared.used_bytes];
+                add_memory_change(counters, key.set_inline_counted(is_counted));
+            }
         }
     }
 
@@ -142,20 +179,18 @@ impl ValueCache {
     /// not keep a whole block alive.
     pub(crate) fn cache_value(&self, key: &KeyRecord, value: &Bytes, index: &Index) {
         let bytes = value.len() as u64;
-        if self.is_untracked
-            || !(self.has_room_for(bytes) || self.is_repeated_miss(key) && self.try_evict(index, bytes))
+        if let Some(slot) = key.slot().filter(|_| !self.is_untracked)
+            && (self.has_room_for(bytes) || self.is_repeated_miss(slot, bytes) && self.try_evict(index, bytes))
         {
-            return;
+            self.record_memory_change(slot.cache_value(Bytes::copy_from_slice(value)));
         }
-        self.record_memory_change(key.slot.cache_value(Bytes::copy_from_slice(value)));
     }
 
     /// Records a miss. Returns whether the previous one was so recent that the cache could have kept the value since.
-    fn is_repeated_miss(&self, key: &KeyRecord) -> bool {
-        let bytes = ENTRY_BYTES_MIN.max(key.head.value_size.into());
-        let missed_bytes = self.shared.missed_bytes.fetch_add(bytes, Ordering::Relaxed);
+    fn is_repeated_miss(&self, slot: &ValueSlot, bytes: u64) -> bool {
+        let missed_bytes = self.shared.missed_bytes.fetch_add(bytes.max(ENTRY_BYTES_MIN), Ordering::Relaxed);
         let now = u32::try_from(missed_bytes / MISS_TICK_BYTES % (1 << u32::BITS)).unwrap_or(0).max(1);
-        let age = key.slot.replace_missed_at(now).map(|before| u64::from(now.wrapping_sub(before)));
+        let age = slot.replace_missed_at(now).map(|before| u64::from(now.wrapping_sub(before)));
         age.is_some_and(|age| age * MISS_TICK_BYTES <= self.shared.budget / 2)
     }
 
@@ -182,29 +217,24 @@ impl ValueCache {
             let rest = KeyRange { start: hand.clone(), end: None };
             let mut last = None;
             for key in index.iter(&rest, Direction::Forward, 0).take(left) {
-                self.record_memory_change(key.slot.evict_if_unused());
+                key.slot().inspect(|slot| self.record_memory_change(slot.evict_if_unused()));
                 left -= 1;
-                last = Some(&key.key);
+                last = Some(key.key());
                 if self.has_room_for(bytes) {
                     break;
                 }
             }
-            *hand = last
-                .filter(|_| self.has_room_for(bytes) || left == 0)
-                .map_or_else(Bytes::new, |key| successor_key(key));
+            *hand = last.filter(|_| self.has_room_for(bytes) || left == 0).map_or_else(Bytes::new, successor_key);
         }
         self.has_room_for(bytes)
     }
 
-    fn record_memory_change(&self, change: super::index::MemoryChange) {
-        // Each slot's share is exact, so the sum can be negative only while another thread is between two instructions.
-        let added = change.added.wrapping_sub(change.removed);
-        self.used_bytes.fetch_add(added, Ordering::Relaxed);
-        self.shared.used_bytes.fetch_add(added, Ordering::Relaxed);
+    fn record_memory_change(&self, change: MemoryChange) {
+        add_memory_change([&self.used_bytes, &self.shared.used_bytes], change);
     }
 
     /// Caches a superseded version if previous values have been requested recently.
-    pub(crate) fn cache_superseded(&self, key: Arc<KeyRecord>) {
+    pub(crate) fn cache_superseded(&self, key: KeyRecord) {
         match self.writes_since_prev_read.fetch_add(1, Ordering::Relaxed) {
             unasked if unasked < WRITES_WITHOUT_PREV_READ_MAX => {
                 self.superseded.insert((key.head.main, key.head.sub), key)
@@ -214,7 +244,7 @@ impl ValueCache {
         }
     }
 
-    pub(crate) fn find_superseded(&self, main: Revision, sub: u32) -> Option<Arc<KeyRecord>> {
+    pub(crate) fn find_superseded(&self, main: Revision, sub: u32) -> Option<KeyRecord> {
         self.writes_since_prev_read.store(0, Ordering::Relaxed);
         self.superseded.get(&(main, sub))
     }
@@ -223,23 +253,32 @@ impl ValueCache {
         self.superseded.remove(&(place.main, place.sub));
     }
 
-    /// Half of the budget is split evenly between the stores, and a store below its share always has room, so one store
+    /// Half of the budget is split evenly between the stores, and a store whose slots are below its share always has room, so one store
     /// cannot starve the others.
     fn has_room_for(&self, bytes: u64) -> bool {
         let SharedBudget { budget, used_bytes, store_count, .. } = &*self.shared;
         let own_share = || *budget / (2 * store_count.load(Ordering::Relaxed).max(1));
-        load_byte_count(used_bytes) + bytes < *budget || self.cached_bytes() + bytes < own_share()
+        load_byte_count(used_bytes) + bytes < *budget || load_byte_count(&self.used_bytes) + bytes < own_share()
     }
 
     pub(crate) fn cached_bytes(&self) -> u64 {
-        load_byte_count(&self.used_bytes)
+        load_byte_count(&self.used_bytes) + load_byte_count(&self.inline_bytes)
     }
 }
 
 impl Drop for ValueCache {
     fn drop(&mut self) {
-        self.shared.used_bytes.fetch_sub(self.used_bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+        let (slot_bytes, inline_bytes) = (*self.used_bytes.get_mut(), *self.inline_bytes.get_mut());
+        self.shared.used_bytes.fetch_sub(slot_bytes.wrapping_add(inline_bytes), Ordering::Relaxed);
+        self.shared.inline_bytes.fetch_sub(inline_bytes, Ordering::Relaxed);
         self.shared.store_count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+fn add_memory_change<const N: usize>(counters: [&AtomicU64; N], change: MemoryChange) {
+    // Each key's share is exact, so a sum can be negative only while another thread is between two instructions.
+    for counter in counters {
+        counter.fetch_add(change.added.wrapping_sub(change.removed), Ordering::Relaxed);
     }
 }
 

@@ -308,7 +308,7 @@ fn assert_whole_state_matches(rig: &Rig, model: &Model) {
     assert_eq!(stats.used_bytes, model.used_bytes());
     assert_recomputed_hash_matches(rig);
     let in_slots: u64 =
-        rig.machine.root.index.iter(&KeyRange::all(), Direction::Forward, 0).map(|key| key.slot.counted_bytes()).sum();
+        rig.machine.root.index.iter(&KeyRange::all(), Direction::Forward, 0).map(|key| key.counted_bytes()).sum();
     assert_eq!(stats.cached_value_bytes, in_slots);
     let restored = rig.restore_copy();
     let copy = restored.machine.reader().view();
@@ -323,8 +323,8 @@ fn assert_recomputed_hash_matches(rig: &Rig) {
     for range in [KeyRange::all(), KeyRange::prefix("_tenure/")] {
         for live in iter_live_keys(root, &range, Direction::Forward, root.numbers.revision, 0) {
             sum.add(hash::hash_record(&source.fetch_record(live.place).unwrap()));
-            if live.key.head.lease != 0 {
-                sum.add(leases::attachment_hash(live.key.head.lease, &live.key.key));
+            if live.key.lease() != 0 {
+                sum.add(leases::attachment_hash(live.key.lease(), live.key.key()));
             }
         }
     }

@@ -16,7 +16,7 @@ fn previous_values_are_cached_after_the_first_request() {
     assert_eq!(view.read_previous_version(prev).unwrap().value, "1", "from the store");
     let third = rig.put("a", "3");
     assert!(values.find_superseded(first, 0).is_none(), "nobody had asked yet");
-    assert_eq!(values.find_superseded(second, 0).unwrap().slot.get().unwrap(), "2");
+    assert_eq!(values.find_superseded(second, 0).unwrap().find_cached_value().unwrap(), "2");
     let view = rig.machine.reader().view();
     let prev = view.events(third, 1).unwrap()[0].events[0].prev.unwrap();
     assert_eq!(view.read_previous_version(prev).unwrap().value, "2");
@@ -227,7 +227,7 @@ fn write_drops_the_compacted_versions_of_its_key() {
         rig.put("a", &n.to_string());
     }
     let held = rig.machine.reader().view();
-    let versions = |rig: &Rig| rig.machine.root.index.get(b"a").unwrap().history.len() + 1;
+    let versions = |rig: &Rig| rig.machine.root.index.get(b"a").unwrap().history().len() + 1;
     let newest = rig.put("a", "100");
     rig.apply_command(Command::Compact { revision: newest }).unwrap();
     let refused =

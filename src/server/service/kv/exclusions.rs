@@ -44,7 +44,7 @@ pub(super) fn list_compared_ranges(
     let inexact: Vec<_> = exclude.iter().filter(|pattern| find_exact_range(pattern).is_none()).collect();
     let changed = view.list_keys_changed_after(range, seen).take(limits::REVERT_KEYS_MAX);
     let changed = changed.filter(|key| inexact.iter().any(|pattern| pattern.matches(key))).take(CHANGED_KEYS_MAX);
-    let gaps = exclude.iter().filter_map(find_exact_range).chain(changed.cloned().map(KeyRange::key));
+    let gaps = exclude.iter().filter_map(find_exact_range).chain(changed.map(KeyRange::key));
     // A range that began after such a gap would take in the hidden keys.
     let would_reveal = |gap: &KeyRange| gap.start.starts_with(HIDDEN_PREFIX) && !range.start.starts_with(HIDDEN_PREFIX);
     subtract(range, gaps.filter(|gap| !would_reveal(gap)).collect())

@@ -256,7 +256,7 @@ impl ChangePlan {
         let covered = scope.to_range();
         let keys = view.list_keys_changed_after(&covered, 0);
         let live = keys.filter(|key| view.find_create_revision(key).is_some()).take(limits::CHECKED_KEYS_MAX);
-        self.secret_keys.extend(live.filter(|key| secrets.contains_version(key, Revision::MAX)).cloned());
+        self.secret_keys.extend(live.filter(|key| secrets.contains_version(key, Revision::MAX)));
     }
 
     /// Adds the marks that the plan's secrets lack, puts the changes in order, and checks the limits.

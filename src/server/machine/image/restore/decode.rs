@@ -5,7 +5,7 @@
 use super::{WRITTEN_TWICE, corrupt_image_error, to_u64};
 use crate::image::BLOCK_LENGTH_BYTES;
 use crate::state::hash;
-use crate::state::index::{self, Head, History, KeyRecord, ValueSlot};
+use crate::state::index::{self, Caching, Details, Head, History, INLINE_VALUE_BYTES_MAX, KeyRecord};
 use crate::writer::ContentTypes;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ type ReferencedBlock = (Result<Arc<ValueFile>, Fault>, Extent);
 #[derive(Default)]
 pub(super) struct DecodedBlock {
     pub(super) blocks: Vec<EncodedBlock>,
-    pub(super) versions: Vec<Arc<KeyRecord>>,
+    pub(super) versions: Vec<KeyRecord>,
     pub(super) records: u64,
     /// The records in `blocks` that do not belong to the image.
     pub(super) left_out: Vec<Place>,
@@ -43,18 +43,26 @@ pub(super) struct DecodedBlock {
     pub(super) value_bytes: u64,
 }
 
+/// Where the values that are being loaded go in the cache.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CacheRoom {
+    InRecords,
+    InSlots,
+    None,
+}
+
 impl RecordBlock {
-    /// `with_values` caches the values of an inline block. Those in value files are cached when they are first read.
-    pub(super) fn decode(&self, with_values: bool, give_way: fn()) -> Result<DecodedBlock, Fault> {
+    /// `room` is for the values of an inline block. Those in value files are cached when they are first read.
+    pub(super) fn decode(&self, room: CacheRoom, give_way: fn()) -> Result<DecodedBlock, Fault> {
         let mut decoded = DecodedBlock::default();
         match self {
             Self::Inline { content, lies_at } => {
                 let records = decoded.read_inline_blocks(content, *lies_at, give_way)?;
-                decoded.index_records(&records, with_values)?;
+                decoded.index_records(&records, room)?;
             }
             Self::Referenced(extents) => {
                 let records = decoded.read_referenced_blocks(extents, give_way)?;
-                decoded.index_records(&records, false)?;
+                decoded.index_records(&records, CacheRoom::None)?;
             }
         }
         Ok(decoded)
@@ -118,7 +126,7 @@ impl DecodedBlock {
         Ok(records)
     }
 
-    fn index_records(&mut self, records: &[Record], with_values: bool) -> Result<(), Fault> {
+    fn index_records(&mut self, records: &[Record], room: CacheRoom) -> Result<(), Fault> {
         if !records.iter().all(is_valid_record) {
             return Err(corrupt_image_error("a record that contradicts itself"));
         }
@@ -134,10 +142,9 @@ impl DecodedBlock {
                 return Err(corrupt_image_error(WRITTEN_TWICE));
             }
             let content_type = record.content_type.as_deref().map(|declared| content_types.intern(declared));
-            let mut version = build_key_record(record, content_type, with_values)?;
-            version.history = History::from_versions(older.iter().map(|at| to_version_ref(&records[*at])));
-            self.versions.push(Arc::new(version));
-            if with_values {
+            let history = History::from_versions(older.iter().map(|at| to_version_ref(&records[*at])));
+            self.versions.push(build_key_record(record, Details { lease: record.lease, content_type, history }, room)?);
+            if room != CacheRoom::None {
                 self.value_bytes += to_u64(record.approximate_size());
             }
         }
@@ -159,21 +166,20 @@ fn take_next_block(rest: &mut Bytes) -> Option<Bytes> {
     Some(rest.split_to(end).slice(BLOCK_LENGTH_BYTES..))
 }
 
-fn build_key_record(record: &Record, content_type: Option<Arc<str>>, with_value: bool) -> Result<KeyRecord, Fault> {
+fn build_key_record(record: &Record, details: Details, room: CacheRoom) -> Result<KeyRecord, Fault> {
     let head = Head {
         main: record.main,
         create: record.create_revision,
         version: record.version,
-        lease: record.lease,
-        content_type,
         hash: hash::split_into_halves(hash::hash_record(record)),
         value_size: u32::try_from(record.value.len()).map_err(|_| corrupt_image_error("a value above 4 GiB"))?,
         sub: record.sub,
     };
-    let slot = if with_value && head.is_live() {
-        ValueSlot::with_value(Bytes::copy_from_slice(&record.value))
-    } else {
-        ValueSlot::default()
+    let caching = match room {
+        CacheRoom::None => Caching::Later,
+        CacheRoom::InRecords if record.value.len() <= INLINE_VALUE_BYTES_MAX => Caching::Inline(&record.value),
+        // A slice would keep a whole block of the image alive.
+        CacheRoom::InRecords | CacheRoom::InSlots => Caching::Slot(Bytes::copy_from_slice(&record.value)),
     };
-    Ok(KeyRecord { key: Bytes::copy_from_slice(&record.key), head, history: History::None, slot })
+    Ok(KeyRecord::new(&record.key, head, details, caching))
 }

@@ -5,11 +5,10 @@
 
 use super::{Indexing, WRITTEN_TWICE, corrupt_image_error};
 use crate::image::outline::{Outline, is_within};
-use crate::state::index::{self, Head, History, KeyRecord, ValueSlot};
+use crate::state::index::{self, History, KeyRecord};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 use tenure_model::Fault;
 use tenure_storage::blocks::{BlockStore, MissingRecord, Remains, Search};
 use tenure_storage::record::Place;
@@ -26,7 +25,8 @@ pub(super) struct ImageGaps {
 
 #[derive(Default)]
 struct MissingVersions {
-    head: Option<Head>,
+    /// The newest version, without a history.
+    head: Option<KeyRecord>,
     older: Vec<index::VersionRef>,
 }
 
@@ -54,7 +54,7 @@ impl ImageGaps {
             let to_missing = |value| MissingRecord { key: key.clone(), search, value };
             if let Some(mut head) = head.filter(|head| is_missing(head.place)) {
                 self.missing.insert(head.place, to_missing(head.value.take()));
-                self.keys.entry(key.clone()).or_default().head = Some(head.into_head());
+                self.keys.entry(key.clone()).or_default().head = Some(head.into_record(&key));
             }
             for ((main, sub), tombstone) in older.into_iter().filter(|(place, _)| is_missing(*place)) {
                 self.missing.insert((main, sub), to_missing(None));
@@ -73,49 +73,43 @@ impl ImageGaps {
 
     /// Returns the keys whose newest version is missing, without their histories.
     pub(super) fn into_heads(self) -> impl Iterator<Item = KeyRecord> {
-        self.keys.into_iter().filter_map(|(key, missing)| Some(build_key(key, missing.head?, History::None)))
+        self.keys.into_values().filter_map(|missing| missing.head)
     }
 
     /// Adds the missing versions to `keys`, which are sorted, and tells the store about them.
     pub(super) fn fill_in(
         self,
-        keys: &mut Vec<Arc<KeyRecord>>,
+        keys: &mut Vec<KeyRecord>,
         store: &BlockStore,
         indexing: &Indexing,
     ) -> Result<(), Fault> {
         let loaded_count = keys.len();
         for (key, MissingVersions { mut head, older: mut places }) in self.keys {
-            let at = keys[..loaded_count].binary_search_by(|loaded| loaded.key.cmp(&key)).ok();
-            let loaded = at.map(|at| &*keys[at]);
+            let at = keys[..loaded_count].binary_search_by(|loaded| loaded.key().cmp(&key)).ok();
+            let loaded = at.map(|at| &keys[at]);
             if let (Some(loaded), Indexing::ShareWith(_)) = (loaded, indexing) {
                 // A shared entry also knows the versions that could not be read.
                 places.retain(|place| !loaded.has_version(place.main, place.sub));
-                head = head.filter(|head| !loaded.has_version(head.main, head.sub));
+                head = head.filter(|newest| !loaded.has_version(newest.head.main, newest.head.sub));
             }
             places.extend(loaded.into_iter().flat_map(KeyRecord::versions).skip(usize::from(head.is_none())));
             places.sort_by_key(|place| place.main);
-            let head = head.or_else(|| Some(loaded?.head.clone())).filter(|_| !key.is_empty());
-            let head = head.ok_or_else(|| corrupt_image_error("an outline of no key"))?;
-            if !places.iter().map(|place| place.main).chain([head.main]).is_sorted_by(|a, b| a < b) {
+            let newest = head.as_ref().or(loaded).filter(|_| !key.is_empty());
+            let newest = newest.ok_or_else(|| corrupt_image_error("an outline of no key"))?;
+            if !places.iter().map(|place| place.main).chain([newest.head.main]).is_sorted_by(|a, b| a < b) {
                 return Err(corrupt_image_error(WRITTEN_TWICE));
             }
-            let whole = Arc::new(build_key(key, head, History::from_versions(places.into_iter())));
+            // An outline does not say which lease the record was written with, so that counts as changed.
+            let whole = newest.with_history(History::from_versions(places.into_iter())).with_lease(newest.lease());
             match at {
                 Some(at) => keys[at] = whole,
                 None => keys.push(whole),
             }
         }
         if keys.len() > loaded_count {
-            keys.sort_by(|a, b| a.key.cmp(&b.key));
+            keys.sort_by(|a, b| a.key().cmp(b.key()));
         }
         store.add_gaps(self.missing, self.remains, self.damaged.len() as u64);
         Ok(())
     }
-}
-
-fn build_key(key: Bytes, head: Head, history: History) -> KeyRecord {
-    let slot = ValueSlot::default();
-    // An outline does not say which lease the record was written with.
-    slot.mark_lease_changed();
-    KeyRecord { key, head, history, slot }
 }

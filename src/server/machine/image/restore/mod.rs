@@ -24,7 +24,7 @@ use crate::state::scalars::logical_bytes;
 use crate::state::values::ValueCache;
 use crate::writer::{Machine, Options};
 use bytes::Bytes;
-use decode::{DecodedBlock, RecordBlock};
+use decode::{CacheRoom, DecodedBlock, RecordBlock};
 use gaps::ImageGaps;
 use std::sync::Arc;
 use tenure_model::namespace::DEFAULT_ID;
@@ -135,7 +135,7 @@ struct ImageLoader {
     attachments: Vec<(Bytes, LeaseId)>,
     /// The keys of each block, with their older versions in that block: one run per block, sorted by key, in block
     /// order.
-    versions: Vec<Arc<KeyRecord>>,
+    versions: Vec<KeyRecord>,
     /// How many of `versions` are known to follow an earlier entry for their key.
     overwrites: usize,
     /// The total number of versions loaded.
@@ -143,8 +143,7 @@ struct ImageLoader {
     /// Record blocks waiting to be decoded, and how much they count towards `DECODED_BYTES`.
     undecoded: Vec<RecordBlock>,
     undecoded_bytes: u64,
-    /// The bytes of records whose values are cached; `value_bytes_max` is the limit. Values are copied, because a slice
-    /// would keep a whole block of the image alive.
+    /// The bytes of records whose values are cached; `value_bytes_max` is the limit.
     value_bytes: u64,
     value_bytes_max: u64,
     give_way: fn(),
@@ -384,12 +383,15 @@ impl ImageLoader {
     /// Decodes and hashes the waiting blocks in parallel, and stores them.
     fn load_record_blocks(&mut self) -> Result<(), Fault> {
         let blocks = std::mem::take(&mut self.undecoded);
-        self.undecoded_bytes = 0;
-        let (with_values, give_way) = (self.value_bytes < self.value_bytes_max, self.give_way);
+        let (bytes, give_way) = (std::mem::take(&mut self.undecoded_bytes), self.give_way);
+        let room = match self.value_bytes {
+            cached if cached >= self.value_bytes_max => CacheRoom::None,
+            cached if cached + bytes < self.root.values.inline_room() => CacheRoom::InRecords,
+            _ => CacheRoom::InSlots,
+        };
         let share = blocks.len().div_ceil(DECODER_THREADS).max(1);
         let decoded: Vec<Result<Vec<DecodedBlock>, Fault>> = std::thread::scope(|scope| {
-            let decode_all =
-                |blocks: &[RecordBlock]| blocks.iter().map(|block| block.decode(with_values, give_way)).collect();
+            let decode_all = |blocks: &[RecordBlock]| blocks.iter().map(|block| block.decode(room, give_way)).collect();
             let workers: Vec<_> = blocks.chunks(share).map(|blocks| scope.spawn(move || decode_all(blocks))).collect();
             let joined = workers.into_iter().map(|worker| {
                 worker.join().unwrap_or_else(|_| Err(Fault::Invariant("decoding an image's block panicked".into())))
@@ -412,7 +414,7 @@ impl ImageLoader {
                     Indexing::Build => self.versions.extend(versions),
                     Indexing::ShareWith(live) => {
                         let share =
-                            |own: Arc<KeyRecord>| live.find_covering_entry(&own, revision).map_or(own, Arc::clone);
+                            |own: KeyRecord| live.find_covering_entry(&own, revision).map_or(own, KeyRecord::clone);
                         self.versions.extend(versions.into_iter().map(share));
                     }
                     Indexing::Skip => {}
@@ -428,7 +430,7 @@ impl ImageLoader {
     /// Sorts `versions` by key, and merges the entries of each key into one.
     fn merge_versions(&mut self) -> Result<(), Fault> {
         // The sort is stable, and fast because the input consists of sorted runs.
-        self.versions.sort_by(|a, b| a.key.cmp(&b.key));
+        self.versions.sort_by(|a, b| a.key().cmp(b.key()));
         self.overwrites = 0;
         let (mut merged, mut count, give_way) = (Ok(()), 0_usize, self.give_way);
         self.versions.dedup_by(|newer, older| {
@@ -436,22 +438,22 @@ impl ImageLoader {
             if count.is_multiple_of(KEYS_PER_YIELD) {
                 give_way();
             }
-            if newer.key != older.key {
+            if newer.key() != older.key() {
                 return false;
             }
-            if is_shared(newer) {
+            // An entry from `Indexing::ShareWith` has the key's later versions in the image already.
+            if newer.is_shared() {
                 if older.head.main >= newer.head.main {
                     return true;
                 }
                 // The later state has trimmed versions that this one still needs.
-                let rest = newer.with_history(newer.history.without_oldest(newer.history.count_upto(older.head.main)));
-                *newer = Arc::new(rest);
+                *newer =
+                    newer.with_history(newer.history().without_oldest(newer.history().count_upto(older.head.main)));
             }
-            match (join_histories(older, newer), Arc::get_mut(newer)) {
-                (Some(history), Some(newer)) => newer.history = history,
-                _ => merged = Err(corrupt_image_error(WRITTEN_TWICE)),
+            match join_histories(older, newer) {
+                Some(history) => *older = newer.with_history(history),
+                None => merged = Err(corrupt_image_error(WRITTEN_TWICE)),
             }
-            std::mem::swap(newer, older);
             true
         });
         merged
@@ -509,17 +511,12 @@ impl ImageLoader {
         self.attachments.sort();
         let mut attachments = std::mem::take(&mut self.attachments).into_iter().peekable();
         for (count, newest) in keys.iter_mut().enumerate() {
-            let lease = attachments.next_if(|(key, _)| *key == newest.key).map_or(0, |(_, id)| id);
+            let lease = attachments.next_if(|(key, _)| *key == newest.key()).map_or(0, |(_, id)| id);
             if lease != 0 && !newest.head.is_live() {
                 return Err(corrupt_image_error("a deleted key is attached to a lease"));
             }
-            if let Some(key) = Arc::get_mut(newest) {
-                if key.head.lease != lease {
-                    key.slot.mark_lease_changed();
-                }
-                key.head.lease = lease;
-            } else if newest.head.lease != lease {
-                *newest = Arc::new(newest.with_lease(lease));
+            if newest.lease() != lease {
+                *newest = newest.with_lease(lease);
             }
             self.account_for_key(newest);
             if count.is_multiple_of(KEYS_PER_YIELD) {
@@ -537,20 +534,15 @@ impl ImageLoader {
         if key.head.is_live() {
             self.root.sum.add(hash::join_halves(key.head.hash));
             let value = usize::try_from(key.head.value_size).unwrap_or(usize::MAX);
-            self.root.numbers.live_bytes += logical_bytes(key.key.len(), value, key.head.content_type.as_deref());
+            self.root.numbers.live_bytes += logical_bytes(key.key().len(), value, key.content_type().as_deref());
         }
     }
 }
 
-/// Whether an entry comes from `Indexing::ShareWith`. It then has the key's later versions in the image already.
-fn is_shared(key: &Arc<KeyRecord>) -> bool {
-    Arc::strong_count(key) > 1
-}
-
 /// Returns all versions of `older`, followed by the older versions of `newer`. Returns `None` if the two overlap.
 fn join_histories(older: &KeyRecord, newer: &KeyRecord) -> Option<History> {
-    let later = (0..newer.history.len()).map(|at| newer.history.get(at));
+    let later = (0..newer.history().len()).map(|at| newer.history().get(at));
     let first_main = later.clone().next().map_or(newer.head.main, |place| place.main);
-    let joined = later.fold(older.history.with_appended(older.head.place()), |all, place| all.with_appended(place));
+    let joined = later.fold(older.history().with_appended(older.head.place()), |all, place| all.with_appended(place));
     (older.head.main < first_main).then_some(joined)
 }

@@ -4,7 +4,7 @@
 //! goes into one of many partitions, chosen by its key, and these are summed one by one. Only leases, users and the
 //! other small tables are loaded.
 
-use super::decode::RecordBlock;
+use super::decode::{CacheRoom, RecordBlock};
 use super::{ImageLoader, RestoredMachines, WRITTEN_TWICE, corrupt_image_error, new_empty_root};
 use crate::image::{NAMESPACE, RECORDS};
 use crate::state::hash;
@@ -88,7 +88,7 @@ struct KeyDigest {
 
 impl KeyDigest {
     fn new(record: &KeyRecord) -> Self {
-        let KeyRecord { key, head, .. } = record;
+        let (key, head) = (record.key(), record.head);
         let value_bytes = usize::try_from(head.value_size).unwrap_or(usize::MAX);
         Self {
             key_hash: XxHash3_128::oneshot(key),
@@ -96,7 +96,7 @@ impl KeyDigest {
             last: head.main,
             hash: hash::join_halves(head.hash),
             live_bytes: if head.is_live() {
-                logical_bytes(key.len(), value_bytes, head.content_type.as_deref())
+                logical_bytes(key.len(), value_bytes, record.content_type().as_deref())
             } else {
                 0
             },
@@ -144,7 +144,8 @@ fn to_spill_fault(error: io::Error) -> Fault {
 
 impl DigestPartitions<'_> {
     fn add_block(&mut self, block: &Bytes, restore: &mut ImageLoader) -> Result<(), Fault> {
-        let decoded = RecordBlock::Inline { content: block.clone(), lies_at: None }.decode(false, restore.give_way)?;
+        let decoded =
+            RecordBlock::Inline { content: block.clone(), lies_at: None }.decode(CacheRoom::None, restore.give_way)?;
         restore.records += decoded.records;
         restore.check_record_order(&decoded.blocks)?;
         decoded.versions.iter().try_for_each(|record| self.add_key(record))

@@ -76,8 +76,8 @@ impl<'a> Iter<'a> {
     fn is_within_range(&self, record: &KeyRecord) -> bool {
         match (self.direction, &self.limit) {
             (_, None) => true,
-            (Direction::Forward, Some(end)) => record.key < end,
-            (Direction::Backward, Some(start)) => record.key >= start,
+            (Direction::Forward, Some(end)) => record.key() < end,
+            (Direction::Backward, Some(start)) => record.key() >= start,
         }
     }
 
@@ -102,7 +102,7 @@ impl<'a> Iter<'a> {
 }
 
 impl<'a> Iterator for Iter<'a> {
-    type Item = &'a Arc<KeyRecord>;
+    type Item = &'a KeyRecord;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {

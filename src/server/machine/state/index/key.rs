@@ -1,26 +1,32 @@
 //! One key in the index: its newest version (`Head`) and the locations of its older versions.
 //!
-//! Invariants: a key is immutable once it is in the tree, except for its `ValueSlot`, which never affects a reply.
+//! A member may hold millions, so a key's record, its name and a small value share one allocation. What most keys lack is in
+//! a second one (`Details`).
+//!
+//! Invariants: a key is immutable once it is in the tree, except for its cache state, which never affects a reply.
 //! Older versions have strictly increasing revisions, all below the head's. A key has at most one version per revision.
 //! This module must not know what values mean.
 
-use super::ValueSlot;
+use super::slot::{MemoryChange, ValueSlot};
 use bytes::Bytes;
 use imbl::Vector;
 use smallvec::SmallVec;
+use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tenure_model::{LeaseId, Revision};
+use triomphe::ThinArc;
+
+/// The largest value that a record holds itself. Every read copies it, which for a larger one costs more than sharing.
+pub(crate) const INLINE_VALUE_BYTES_MAX: usize = 512;
 
 /// The newest version of a key, which may be a tombstone.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct Head {
     pub(crate) main: Revision,
     pub(crate) create: Revision,
     /// 0 for a tombstone.
     pub(crate) version: i64,
-    /// The lease that the key is attached to now. The stored record has the lease that it was written with.
-    pub(crate) lease: LeaseId,
-    pub(crate) content_type: Option<Arc<str>>,
     /// The stored record's hash, kept so that it can be subtracted from the state hash without reading the record.
     pub(crate) hash: [u64; 2],
     pub(crate) value_size: u32,
@@ -45,31 +51,162 @@ pub(crate) struct VersionRef {
     pub(crate) tombstone: bool,
 }
 
-#[derive(Debug)]
-pub(crate) struct KeyRecord {
-    pub(crate) key: Bytes,
-    pub(crate) head: Head,
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Details {
+    /// The lease that the key is attached to now. The stored record has the lease that it was written with.
+    pub(crate) lease: LeaseId,
+    pub(crate) content_type: Option<Arc<str>>,
     pub(crate) history: History,
-    pub(crate) slot: ValueSlot,
+}
+
+static NO_DETAILS: Details = Details { lease: 0, content_type: None, history: History::None };
+
+/// Where a new record keeps its value in memory.
+pub(crate) enum Caching<'a> {
+    /// In the record, where it cannot be evicted.
+    Inline(&'a [u8]),
+    Slot(Bytes),
+    /// In a slot, once it is read.
+    Later,
+}
+
+/// The part of a record that has a fixed size.
+#[derive(Debug)]
+pub(crate) struct KeyFields {
+    pub(crate) head: Head,
+    details: Option<Box<Details>>,
+    /// `None` if the value follows the key's name, and for a tombstone.
+    slot: Option<Box<ValueSlot>>,
+    name_length: u32,
+    /// Whether an inline value counts towards the cache's memory use. A slot has its own flag.
+    is_inline_counted: AtomicBool,
+    /// Whether the key's lease may have changed since the stored version was written.
+    pub(crate) has_lease_changed: bool,
+}
+
+/// A shared handle to a key's record.
+#[derive(Debug, Clone)]
+pub(crate) struct KeyRecord(ThinArc<KeyFields, u8>);
+
+impl Deref for KeyRecord {
+    type Target = KeyFields;
+
+    fn deref(&self) -> &KeyFields {
+        &self.0.header.header
+    }
 }
 
 impl KeyRecord {
+    pub(crate) fn new(key: &[u8], head: Head, details: Details, caching: Caching<'_>) -> Self {
+        let slot = match caching {
+            _ if !head.is_live() => None,
+            Caching::Inline(value) => {
+                return Self::from_parts(&[key, value].concat(), key.len(), head, details, None, false);
+            }
+            Caching::Slot(value) => Some(ValueSlot::with_value(value)),
+            Caching::Later => Some(ValueSlot::default()),
+        };
+        Self::from_parts(key, key.len(), head, details, slot, false)
+    }
+
+    fn from_parts(
+        bytes: &[u8],
+        name_length: usize,
+        head: Head,
+        details: Details,
+        slot: Option<ValueSlot>,
+        has_lease_changed: bool,
+    ) -> Self {
+        let is_plain = matches!(details, Details { lease: 0, content_type: None, history: History::None });
+        let fields = KeyFields {
+            head,
+            details: (!is_plain).then(|| Box::new(details)),
+            slot: slot.map(Box::new),
+            name_length: u32::try_from(name_length).expect("a key is limited to a few MiB"),
+            is_inline_counted: AtomicBool::new(false),
+            has_lease_changed,
+        };
+        Self(ThinArc::from_header_and_slice(fields, bytes))
+    }
+
+    pub(crate) fn key(&self) -> &[u8] {
+        &self.0.slice[..self.name_length as usize]
+    }
+
+    pub(crate) fn copy_key(&self) -> Bytes {
+        Bytes::copy_from_slice(self.key())
+    }
+
+    pub(crate) fn details(&self) -> &Details {
+        self.details.as_deref().unwrap_or(&NO_DETAILS)
+    }
+
+    pub(crate) fn lease(&self) -> LeaseId {
+        self.details().lease
+    }
+
+    pub(crate) fn content_type(&self) -> &Option<Arc<str>> {
+        &self.details().content_type
+    }
+
+    pub(crate) fn history(&self) -> &History {
+        &self.details().history
+    }
+
+    pub(crate) fn slot(&self) -> Option<&ValueSlot> {
+        self.slot.as_deref()
+    }
+
+    /// Empty unless the value is inline.
+    fn inline_value(&self) -> &[u8] {
+        &self.0.slice[self.name_length as usize..]
+    }
+
+    /// Returns the newest value if it is in memory.
+    pub(crate) fn find_cached_value(&self) -> Option<Bytes> {
+        match &self.slot {
+            Some(slot) => slot.get(),
+            None => self.head.is_live().then(|| Bytes::copy_from_slice(self.inline_value())),
+        }
+    }
+
+    /// Like `ValueSlot::set_counted`, for a value that is inline.
+    pub(crate) fn set_inline_counted(&self, is_counted: bool) -> MemoryChange {
+        let was_counted = self.is_inline_counted.swap(is_counted, Ordering::Relaxed);
+        let bytes = self.inline_value().len() as u64;
+        MemoryChange { added: bytes * u64::from(is_counted), removed: bytes * u64::from(was_counted) }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn counted_bytes(&self) -> u64 {
+        let is_counted = self.is_inline_counted.load(Ordering::Relaxed);
+        self.slot().map_or(self.inline_value().len() as u64 * u64::from(is_counted), ValueSlot::counted_bytes)
+    }
+
+    /// Whether there is another handle to this record.
+    pub(crate) fn is_shared(&self) -> bool {
+        ThinArc::strong_count(&self.0) > 1
+    }
+
     /// Returns a copy with a different history. The cached value carries over.
     pub(crate) fn with_history(&self, history: History) -> Self {
-        Self { key: self.key.clone(), head: self.head.clone(), history, slot: self.slot.copy_uncounted() }
+        let details = Details { lease: self.lease(), content_type: self.content_type().clone(), history };
+        self.with_details(details, self.has_lease_changed)
     }
 
     /// Returns a copy attached to a different lease. The cached value carries over.
     pub(crate) fn with_lease(&self, lease: LeaseId) -> Self {
-        let head = Head { lease, ..self.head.clone() };
-        let slot = self.slot.copy_uncounted();
-        slot.mark_lease_changed();
-        Self { key: self.key.clone(), head, history: self.history.clone(), slot }
+        self.with_details(Details { lease, ..self.details().clone() }, true)
+    }
+
+    fn with_details(&self, details: Details, has_lease_changed: bool) -> Self {
+        let slot = self.slot().map(ValueSlot::copy_uncounted);
+        Self::from_parts(&self.0.slice, self.key().len(), self.head, details, slot, has_lease_changed)
     }
 
     /// The version that was the newest at `revision`.
     pub(crate) fn version_at(&self, revision: Revision) -> Option<VersionRef> {
-        if self.head.main <= revision { Some(self.head.place()) } else { self.history.find_at_or_before(revision) }
+        if self.head.main <= revision { Some(self.head.place()) } else { self.history().find_at_or_before(revision) }
     }
 
     pub(crate) fn is_live_at(&self, revision: Revision) -> bool {
@@ -83,7 +220,7 @@ impl KeyRecord {
         if (head.main, head.sub) == (main, sub) {
             return !head.tombstone || main >= compacted;
         }
-        let Some((place, next)) = self.history.find_exact(main) else { return false };
+        let Some((place, next)) = self.history().find_exact(main) else { return false };
         let superseded_at = next.unwrap_or(self.head.main);
         place.sub == sub && if place.tombstone { main >= compacted } else { superseded_at > compacted }
     }
@@ -91,7 +228,7 @@ impl KeyRecord {
     /// True if this version is indexed.
     pub(crate) fn has_version(&self, main: Revision, sub: u32) -> bool {
         (self.head.main, self.head.sub) == (main, sub)
-            || self.history.find_exact(main).is_some_and(|(place, _)| place.sub == sub)
+            || self.history().find_exact(main).is_some_and(|(place, _)| place.sub == sub)
     }
 
     /// Returns the version before the one at `main`. `create` and `version` are that one's create revision and version
@@ -100,38 +237,38 @@ impl KeyRecord {
         // Each write since the key's creation added one version, so the position can be computed unless the key was
         // deleted since. That avoids a search, which slows down as versions accumulate.
         let later = usize::try_from(self.head.version - version).ok().filter(|_| self.head.create == create);
-        let at = later.and_then(|later| self.history.len().checked_sub(later + 1));
-        let next = |at: &usize| self.history.entry(at + 1).map_or(self.head.main, |next| next.main);
+        let at = later.and_then(|later| self.history().len().checked_sub(later + 1));
+        let next = |at: &usize| self.history().entry(at + 1).map_or(self.head.main, |next| next.main);
         match at.filter(|at| next(at) == main) {
-            Some(at) => Some(self.history.get(at)),
+            Some(at) => Some(self.history().get(at)),
             None => self.version_at(main - 1),
         }
     }
 
     /// Versions from the newest to the oldest.
     pub(crate) fn versions(&self) -> impl Iterator<Item = VersionRef> + '_ {
-        std::iter::once(self.head.place()).chain((0..self.history.len()).rev().map(|at| self.history.get(at)))
+        std::iter::once(self.head.place()).chain((0..self.history().len()).rev().map(|at| self.history().get(at)))
     }
 
     /// Like `versions`, but starts at the version that was current at `revision`.
     pub(crate) fn versions_upto(&self, revision: Revision) -> impl Iterator<Item = VersionRef> + '_ {
         let head = Some(self.head.place()).filter(|head| head.main <= revision);
-        let older = if head.is_some() { self.history.len() } else { self.history.count_upto(revision) };
-        head.into_iter().chain((0..older).rev().map(|at| self.history.get(at)))
+        let older = if head.is_some() { self.history().len() } else { self.history().count_upto(revision) };
+        head.into_iter().chain((0..older).rev().map(|at| self.history().get(at)))
     }
 
     /// Counts the oldest versions in the history for which `is_version_retained` is false.
     pub(crate) fn count_compacted_versions(&self, compacted: Revision) -> usize {
         // The common case, which costs one lookup.
-        if self.history.entry(0).is_none_or(|oldest| oldest.main > compacted) {
+        if self.history().entry(0).is_none_or(|oldest| oldest.main > compacted) {
             return 0;
         }
         // The version current at `compacted` stays if it is a put, or was written there.
-        let upto = self.history.count_upto(compacted);
+        let upto = self.history().count_upto(compacted);
         if self.head.main <= compacted {
             return upto;
         }
-        match upto.checked_sub(1).map(|newest| (newest, self.history.get(newest))) {
+        match upto.checked_sub(1).map(|newest| (newest, self.history().get(newest))) {
             Some((newest, place)) if !place.tombstone || place.main == compacted => newest,
             _ => upto,
         }
@@ -356,15 +493,15 @@ mod tests {
             told.push(newest);
         }
         let (main, create, version) = newest;
-        let head = Head { main, create, version, lease: 0, content_type: None, hash: [0; 2], value_size: 0, sub: 7 };
-        (KeyRecord { key: Bytes::new(), head, history, slot: ValueSlot::default() }, told)
+        let head = Head { main, create, version, hash: [0; 2], value_size: 0, sub: 7 };
+        (KeyRecord::new(b"", head, Details { history, ..Details::default() }, Caching::Later), told)
     }
 
     #[test]
     fn previous_version_matches_a_binary_search() {
         let (key, told) = build_key_with_writes(200, 3 * 41);
         for dropped in [0, 1, 50, 170, 199] {
-            let key = key.with_history(key.history.without_oldest(dropped));
+            let key = key.with_history(key.history().without_oldest(dropped));
             for (main, create, version) in &told {
                 assert_eq!(
                     key.previous_version(*main, *create, *version),
@@ -390,6 +527,20 @@ mod tests {
     #[test]
     fn key_record_stays_within_its_size_budget() {
         assert_eq!(size_of::<Entry>(), 16);
-        assert!(size_of::<KeyRecord>() <= 176, "{}", size_of::<KeyRecord>());
+        assert_eq!((size_of::<KeyFields>(), size_of::<Details>(), size_of::<ValueSlot>()), (72, 48, 48));
+    }
+
+    #[test]
+    fn cached_value_carries_over_to_copies_wherever_it_is_kept() {
+        for value in ["", "value"].map(Bytes::from) {
+            for caching in [Caching::Inline(&value), Caching::Slot(value.clone())] {
+                let value_size = u32::try_from(value.len()).unwrap();
+                let head = Head { main: 2, create: 2, version: 1, hash: [0; 2], value_size, sub: 0 };
+                let record = KeyRecord::new(b"name", head, Details::default(), caching);
+                let copy = record.with_lease(7).with_history(History::None);
+                assert_eq!((copy.key(), copy.find_cached_value()), (&b"name"[..], Some(value.clone())));
+                assert_eq!((copy.lease(), copy.has_lease_changed, record.has_lease_changed), (7, true, false));
+            }
+        }
     }
 }

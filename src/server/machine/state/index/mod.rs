@@ -13,7 +13,7 @@ mod sorted;
 mod tests;
 
 pub(crate) use iter::{Direction, Iter};
-pub(crate) use key::{Head, History, KeyRecord, VersionRef};
+pub(crate) use key::{Caching, Details, Head, History, INLINE_VALUE_BYTES_MAX, KeyRecord, VersionRef};
 pub(crate) use slot::{MemoryChange, ValueSlot};
 
 use node::{Node, Summary};
@@ -35,8 +35,8 @@ impl Default for Index {
 
 impl Index {
     /// Builds an index from records in strictly increasing key order.
-    pub(crate) fn from_sorted(records: Vec<Arc<KeyRecord>>) -> Self {
-        let live_key_bytes = records.iter().map(|record| count_live_key_bytes(record)).sum();
+    pub(crate) fn from_sorted(records: Vec<KeyRecord>) -> Self {
+        let live_key_bytes = records.iter().map(count_live_key_bytes).sum();
         let root = node::build_tree(records);
         let sum = root.compute_summary();
         Self { root, summary: sum, live_key_bytes }
@@ -57,7 +57,7 @@ impl Index {
         self.summary.entries
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Arc<KeyRecord>> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&KeyRecord> {
         let mut node = &*self.root;
         loop {
             match node {
@@ -68,24 +68,24 @@ impl Index {
     }
 
     /// Returns this index's entry for the key of `other`, if it has all of those versions and none after `revision`.
-    pub(crate) fn find_covering_entry(&self, other: &KeyRecord, revision: Revision) -> Option<&Arc<KeyRecord>> {
-        let own = self.get(&other.key).filter(|own| own.head.main <= revision)?;
+    pub(crate) fn find_covering_entry(&self, other: &KeyRecord, revision: Revision) -> Option<&KeyRecord> {
+        let own = self.get(other.key()).filter(|own| own.head.main <= revision)?;
         // A restore puts other records at old positions.
         let differs = own.head.main == other.head.main && own.head.is_live() && own.head.hash != other.head.hash;
         (!differs && other.versions().all(|place| own.version_at(place.main) == Some(place))).then_some(own)
     }
 
-    pub(crate) fn insert(&mut self, record: Arc<KeyRecord>) -> Option<Arc<KeyRecord>> {
+    pub(crate) fn insert(&mut self, record: KeyRecord) -> Option<KeyRecord> {
         let new = record.clone();
         let node::InsertResult { old, split } = node::insert(&mut self.root, record);
         node::grow_root(&mut self.root, split);
-        self.summary = self.summary.with_record_replaced(old.as_deref(), Some(&new));
+        self.summary = self.summary.with_record_replaced(old.as_ref(), Some(&new));
         self.live_key_bytes += count_live_key_bytes(&new);
-        self.live_key_bytes -= old.as_deref().map_or(0, count_live_key_bytes);
+        self.live_key_bytes -= old.as_ref().map_or(0, count_live_key_bytes);
         old
     }
 
-    pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Arc<KeyRecord>> {
+    pub(crate) fn remove(&mut self, key: &[u8]) -> Option<KeyRecord> {
         // Check first, so that removing a missing key copies no nodes.
         self.get(key)?;
         let old = node::remove(&mut self.root, key)?;
@@ -111,7 +111,7 @@ impl Index {
 }
 
 fn count_live_key_bytes(record: &KeyRecord) -> u64 {
-    if record.head.is_live() { record.key.len() as u64 } else { 0 }
+    if record.head.is_live() { record.key().len() as u64 } else { 0 }
 }
 
 /// Counts the keys of a subtree that existed at `revision`. A bound is `None` if the whole subtree lies within it.

@@ -20,7 +20,7 @@ const BULK_FILL: usize = 26;
 
 #[derive(Debug, Clone)]
 pub(super) enum Node {
-    Leaf(SortedKeys<Arc<KeyRecord>>),
+    Leaf(SortedKeys<KeyRecord>),
     Inner(Inner),
 }
 
@@ -76,11 +76,9 @@ impl Summary {
 impl Node {
     pub(super) fn compute_summary(&self) -> Summary {
         match self {
-            Self::Leaf(records) => records
-                .items()
-                .iter()
-                .map(|record| Summary::from_record(record))
-                .fold(Summary::default(), Summary::combine),
+            Self::Leaf(records) => {
+                records.items().iter().map(Summary::from_record).fold(Summary::default(), Summary::combine)
+            }
             Self::Inner(inner) => {
                 inner.children.iter().map(|child| child.summary).fold(Summary::default(), Summary::combine)
             }
@@ -119,20 +117,20 @@ impl Inner {
 
 /// The result of an insert: the replaced entry and, if the node split, the separating bound and the new right sibling.
 pub(super) struct InsertResult {
-    pub(super) old: Option<Arc<KeyRecord>>,
+    pub(super) old: Option<KeyRecord>,
     pub(super) split: Option<(Bytes, Child)>,
 }
 
-pub(super) fn insert(node: &mut Arc<Node>, record: Arc<KeyRecord>) -> InsertResult {
+pub(super) fn insert(node: &mut Arc<Node>, record: KeyRecord) -> InsertResult {
     match Arc::make_mut(node) {
         Node::Leaf(records) => insert_into_leaf(records, record),
         Node::Inner(inner) => {
-            let at = inner.find_child_index(&record.key);
+            let at = inner.find_child_index(record.key());
             let child = &mut inner.children[at];
             let new = record.clone();
             let InsertResult { old, split } = insert(&mut child.node, record);
             child.summary = match &split {
-                None => child.summary.with_record_replaced(old.as_deref(), Some(&new)),
+                None => child.summary.with_record_replaced(old.as_ref(), Some(&new)),
                 Some(_) => child.node.compute_summary(),
             };
             let split = split.and_then(|(bound, right)| {
@@ -145,8 +143,8 @@ pub(super) fn insert(node: &mut Arc<Node>, record: Arc<KeyRecord>) -> InsertResu
     }
 }
 
-fn insert_into_leaf(records: &mut SortedKeys<Arc<KeyRecord>>, record: Arc<KeyRecord>) -> InsertResult {
-    let at = match records.search(&record.key) {
+fn insert_into_leaf(records: &mut SortedKeys<KeyRecord>, record: KeyRecord) -> InsertResult {
+    let at = match records.search(record.key()) {
         Ok(at) => return InsertResult { old: Some(records.replace(at, record)), split: None },
         Err(at) => at,
     };
@@ -166,8 +164,8 @@ fn insert_into_leaf(records: &mut SortedKeys<Arc<KeyRecord>>, record: Arc<KeyRec
 }
 
 /// Builds a leaf and returns it with its lower bound.
-fn build_leaf(records: Vec<Arc<KeyRecord>>) -> (Bytes, Child) {
-    let bound = records.first().map(|record| record.key.clone()).unwrap_or_default();
+fn build_leaf(records: Vec<KeyRecord>) -> (Bytes, Child) {
+    let bound = records.first().map(KeyRecord::copy_key).unwrap_or_default();
     let node = Arc::new(Node::Leaf(SortedKeys::new(records)));
     let sum = node.compute_summary();
     (bound, Child { node, summary: sum })
@@ -198,7 +196,7 @@ fn insert_bound(old: &[Bytes], at: usize, bound: Bytes) -> Arc<SortedKeys<Bytes>
     build_bounds(old[..at].iter().cloned().chain([bound]).chain(old[at..].iter().cloned()))
 }
 
-pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> Option<Arc<KeyRecord>> {
+pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> Option<KeyRecord> {
     match Arc::make_mut(node) {
         Node::Leaf(records) => records.search(key).ok().map(|at| records.remove(at)),
         Node::Inner(inner) => {
@@ -270,7 +268,7 @@ pub(super) fn shrink_root(root: &mut Arc<Node>) {
 }
 
 /// Builds a tree from records in strictly increasing key order.
-pub(super) fn build_tree(records: Vec<Arc<KeyRecord>>) -> Arc<Node> {
+pub(super) fn build_tree(records: Vec<KeyRecord>) -> Arc<Node> {
     let mut level: Vec<(Bytes, Child)> = split_evenly(records, BULK_FILL).map(build_leaf).collect();
     while level.len() > 1 {
         level = split_evenly(level, BULK_FILL)

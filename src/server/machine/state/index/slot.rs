@@ -1,4 +1,4 @@
-//! The cache slot in which a key keeps its newest value.
+//! The cache slot in which a key keeps its newest value, unless that is part of its record.
 //!
 //! A slot needs no cache bookkeeping, because the index finds it. Invariants: a cached value equals the one in the
 //! block store. Caching affects the cost of a reply, never its content. Only slots of the newest index count towards
@@ -20,8 +20,6 @@ struct Content {
     is_counted: bool,
     /// Whether the value was read since the last eviction sweep.
     is_recently_used: bool,
-    /// Whether the key's lease has changed since the stored version was written.
-    has_lease_changed: bool,
     /// When a reader last missed the value in a full cache, on the clock of `ValueCache`. 0 means never.
     missed_at: u32,
 }
@@ -46,7 +44,7 @@ pub(crate) struct MemoryChange {
 }
 
 impl ValueSlot {
-    pub(crate) fn with_value(value: Bytes) -> Self {
+    pub(super) fn with_value(value: Bytes) -> Self {
         Self(Mutex::new(Content { value: Some(value), ..Content::default() }))
     }
 
@@ -99,18 +97,8 @@ impl ValueSlot {
             value: content.value.clone(),
             is_counted: false,
             is_recently_used: content.is_recently_used,
-            has_lease_changed: content.has_lease_changed,
             missed_at: content.missed_at,
         }))
-    }
-
-    /// Records that the key's lease no longer matches the one in its stored version.
-    pub(crate) fn mark_lease_changed(&self) {
-        self.0.lock().has_lease_changed = true;
-    }
-
-    pub(crate) fn has_lease_changed(&self) -> bool {
-        self.0.lock().has_lease_changed
     }
 
     fn update_content(&self, change: impl FnOnce(&mut Content)) -> MemoryChange {

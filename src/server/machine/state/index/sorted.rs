@@ -6,7 +6,6 @@
 
 use super::key::KeyRecord;
 use bytes::Bytes;
-use std::sync::Arc;
 
 pub(super) trait Keyed {
     fn key(&self) -> &[u8];
@@ -18,9 +17,9 @@ impl Keyed for Bytes {
     }
 }
 
-impl Keyed for Arc<KeyRecord> {
+impl Keyed for KeyRecord {
     fn key(&self) -> &[u8] {
-        &self.key
+        KeyRecord::key(self)
     }
 }
 

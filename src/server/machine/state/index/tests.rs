@@ -26,24 +26,11 @@ fn generated_keys_are_in_ascending_order() {
     assert!((1..6000).all(|key| key_bytes(key - 1) < key_bytes(key)));
 }
 
-fn build_record(key: u16, main: Revision, live: bool) -> Arc<KeyRecord> {
-    let head = Head {
-        main,
-        create: main,
-        version: i64::from(live),
-        lease: 0,
-        content_type: None,
-        hash: [0; 2],
-        value_size: 0,
-        sub: 0,
-    };
+fn build_record(key: u16, main: Revision, live: bool) -> KeyRecord {
+    let head = Head { main, create: main, version: i64::from(live), hash: [0; 2], value_size: 0, sub: 0 };
     let older = VersionRef { main: 1, sub: 0, tombstone: key.is_multiple_of(2) };
-    Arc::new(KeyRecord {
-        key: key_bytes(key),
-        head,
-        history: History::default().with_appended(older),
-        slot: ValueSlot::default(),
-    })
+    let details = Details { history: History::default().with_appended(older), ..Details::default() };
+    KeyRecord::new(&key_bytes(key), head, details, Caching::Later)
 }
 
 fn key_range(from: u16, to: Option<u16>) -> KeyRange {
@@ -59,7 +46,7 @@ fn assert_tree_invariants(node: &Node, sum: Summary, is_root: bool) -> usize {
         Node::Leaf(records) => {
             assert!(records.len() <= LEAF_MAX && (is_root || records.len() > 0));
             let records = records.items();
-            assert!(records.windows(2).all(|pair| pair[0].key < pair[1].key));
+            assert!(records.windows(2).all(|pair| pair[0].key() < pair[1].key()));
             1
         }
         Node::Inner(inner) => {
@@ -76,16 +63,16 @@ fn assert_tree_invariants(node: &Node, sum: Summary, is_root: bool) -> usize {
     }
 }
 
-fn first_key(node: &Node) -> &Bytes {
+fn first_key(node: &Node) -> &[u8] {
     match node {
-        Node::Leaf(records) => &records.items()[0].key,
+        Node::Leaf(records) => records.items()[0].key(),
         Node::Inner(inner) => first_key(&inner.children[0].node),
     }
 }
 
-fn last_key(node: &Node) -> &Bytes {
+fn last_key(node: &Node) -> &[u8] {
     match node {
-        Node::Leaf(records) => &records.items()[records.len() - 1].key,
+        Node::Leaf(records) => records.items()[records.len() - 1].key(),
         Node::Inner(inner) => last_key(&inner.children[inner.children.len() - 1].node),
     }
 }
@@ -109,10 +96,10 @@ fn assert_matches_model(index: &Index, model: &Model, bounds: &[(u16, Option<u16
         let newer = |at: Revision| inside.iter().filter(move |(_, state)| state.0 > at).map(|(key, _)| key_bytes(*key));
         for newer_than in [0, revision] {
             let forward: Vec<Bytes> =
-                index.iter(&range, Direction::Forward, newer_than).map(|record| record.key.clone()).collect();
+                index.iter(&range, Direction::Forward, newer_than).map(|record| record.copy_key()).collect();
             assert_eq!(forward, newer(newer_than).collect::<Vec<_>>());
             let backward: Vec<Bytes> =
-                index.iter(&range, Direction::Backward, newer_than).map(|record| record.key.clone()).collect();
+                index.iter(&range, Direction::Backward, newer_than).map(|record| record.copy_key()).collect();
             assert_eq!(backward, newer(newer_than).collect::<Vec<_>>().into_iter().rev().collect::<Vec<_>>());
         }
         assert_eq!(index.get(&key_bytes(from)).map(|record| record.head.main), model.get(&from).map(|state| state.0));

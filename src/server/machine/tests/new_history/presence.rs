@@ -152,10 +152,10 @@ fn restore_and_check(rig: &mut Rig, backup: &Rig, policy: LeasePolicy, is_same_c
     for (id, lease) in former.iter_presence_leases() {
         assert_eq!(root.leases.get(id), Some(lease));
     }
-    for key in former.iter_presence().filter(|key| key.key != RESTORE_HOLD_KEY) {
-        let (old, new) = (read(&before, &key.key).unwrap(), read(rig, &key.key).unwrap());
+    for key in former.iter_presence().filter(|key| key.key() != RESTORE_HOLD_KEY.as_bytes()) {
+        let (old, new) = (read(&before, key.key()).unwrap(), read(rig, key.key()).unwrap());
         // Only a backup that has another state at a later revision can force a new one.
-        let is_free = old.mod_revision > saved.numbers.revision || read(backup, &key.key).as_ref() == Some(&old);
+        let is_free = old.mod_revision > saved.numbers.revision || read(backup, key.key()).as_ref() == Some(&old);
         assert_eq!(KeyValue { mod_revision: if is_free { new.mod_revision } else { old.mod_revision }, ..new }, old);
     }
     for key in ["a", "b", "services/web/1"].map(bytes::Bytes::from) {

@@ -27,7 +27,7 @@ fn scratch_store_has_own_entries_only_for_keys_that_differ_from_the_live_ones() 
     let at = LogPosition { index: 100, ..before.applied.unwrap() };
     rig.machine.apply_batch(at, &batch).unwrap();
     let trimmed = before.index.get(b"trimmed").unwrap();
-    rig.machine.root.index.insert(Arc::new(trimmed.with_history(trimmed.history.without_oldest(1))));
+    rig.machine.root.index.insert(trimmed.with_history(trimmed.history().without_oldest(1)));
     rig.machine.publish();
 
     let mut live = rig.machine.reader().begin_repair();
@@ -38,8 +38,8 @@ fn scratch_store_has_own_entries_only_for_keys_that_differ_from_the_live_ones() 
     };
     let list_shared = |scratch: &Machines| {
         let keys = scratch.get(0).unwrap().root.index.iter(&KeyRange::all(), Direction::Forward, 0);
-        let shared = keys.filter(|key| Arc::ptr_eq(key, rig.machine.root.index.get(&key.key).unwrap()));
-        shared.map(|key| key.key.clone()).collect::<Vec<_>>()
+        let shared = keys.filter(|key| std::ptr::eq(key.key(), rig.machine.root.index.get(key.key()).unwrap().key()));
+        shared.map(|key| key.copy_key()).collect::<Vec<_>>()
     };
     let records = load(None);
     assert_eq!(records.count_keys(), 0);
@@ -48,13 +48,13 @@ fn scratch_store_has_own_entries_only_for_keys_that_differ_from_the_live_ones() 
     let mut scratch = load(Some(&live));
     assert_eq!(list_shared(&scratch), ["same"]);
     for key in before.index.iter(&KeyRange::all(), Direction::Forward, 0) {
-        let loaded = scratch.get(0).unwrap().root.index.get(&key.key).unwrap();
-        assert!(loaded.versions().eq(key.versions()) && loaded.head.lease == 0, "{:?}", key.key);
+        let loaded = scratch.get(0).unwrap().root.index.get(key.key()).unwrap();
+        assert!(loaded.versions().eq(key.versions()) && loaded.lease() == 0, "{:?}", key.key());
     }
     scratch.apply_to_scratch(at, &batch, &live).unwrap();
     assert_eq!(list_shared(&scratch), ["added", "changed", "same"]);
     assert_eq!(scratch.state_hash(), rig.machine.state_hash());
 
     scratch.apply_to_scratch(LogPosition { index: 101, ..at }, &build_batch([put("same")]), &live).unwrap();
-    assert!(rig.machine.root.index.get(b"same").unwrap().slot.counted_bytes() > 0, "the live cache still counts it");
+    assert!(rig.machine.root.index.get(b"same").unwrap().counted_bytes() > 0, "the live cache still counts it");
 }
