@@ -5,7 +5,7 @@
 
 use std::sync::LazyLock;
 use tenure_model::KeyValue;
-use tenure_schema::{Earlier, PreviousKeys, Schema};
+use tenure_schema::{PreviousKeys, Schema};
 
 const FORMATS: [Option<&str>; 4] = [None, Some("application/json"), Some("application/yaml"), Some("application/toml")];
 const SCHEMA: &str = r##"{"properties": {"n": {"type": "integer"}}, "additionalProperties": {"$ref": "#/$defs/tree"},
@@ -23,8 +23,7 @@ fn check(stored: &KeyValue) {
     let with_number = |text: &str| vec![stored.clone(), build_entry("p/n".to_owned(), text.into(), None)];
     let read_previous = || Some(PreviousKeys { entries: with_number("1"), unreadable_writes: Vec::new() });
     let find_added = |text| {
-        let earlier = Earlier { last_valid: None, read_previous: &read_previous };
-        let verdict = COMPILED.check_within(&"p/".into(), &with_number(text), earlier, &mut |_| true, &|_| true);
+        let verdict = COMPILED.check_within(&"p/".into(), &with_number(text), &read_previous, &mut |_| true, &|_| true);
         verdict.expect("all memory is granted").violations
     };
     assert!(!find_added("x").is_empty(), "an added violation was excused");

@@ -4,15 +4,17 @@
 //! must not change, so it gets a `ValueCache` that does no accounting.
 
 use crate::apply::CoveredWrites;
-use crate::read::{Mask, ReadSource, View};
+use crate::read::{Mask, ReadSource, View, count_live_keys, iter_live_keys};
+use crate::state::index::{Direction, KeyRecord};
 use crate::state::values::ValueCache;
 use crate::writer::Machine;
 use bytes::Bytes;
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 use tenure_model::key::rules::{Scope, is_rule_key};
+use tenure_model::limits::CHECKED_BYTES_MAX;
 use tenure_model::log::{Outcome, Proposal};
-use tenure_model::{Failure, Fault, KeyValue, Revert, RevisionEvents};
+use tenure_model::{Failure, Fault, KeyValue, Revert, Revision, RevisionEvents};
 use tenure_storage::record::RecordKind;
 
 /// The result of a dry run.
@@ -49,14 +51,14 @@ impl View {
             bytes: machine.root.used_bytes().saturating_sub(self.root.used_bytes()),
             leases: machine.root.leases.len().saturating_sub(self.root.leases.len()) as u64,
         };
-        Ok((DryRunOutcome { outcome, events, growth }, Preview::new(machine)))
+        Ok((DryRunOutcome { outcome, events, growth }, Preview::new(machine, self)))
     }
 
     /// Returns the state that a plan would leave. It checks neither rights nor guards.
     pub fn preview_reverts(&self, reverts: &[Revert]) -> Result<Preview, Failure> {
         let mut machine = self.copy_machine(0);
         machine.apply_reverts(reverts, &mut Vec::new())?;
-        Ok(Preview::new(machine))
+        Ok(Preview::new(machine, self))
     }
 
     /// Reads what a `Preview` is compared with.
@@ -86,11 +88,73 @@ impl View {
 pub struct Preview {
     machine: Machine,
     covered: CoveredWrites,
+    origin: Origin,
+}
+
+/// The state that a dry run began with.
+#[derive(Debug, Clone)]
+struct Origin {
+    /// A restore or a snapshot replaces it, and may put other values at the same revisions. It is compared by its address.
+    store: Weak<ValueCache>,
+    revision: Revision,
+}
+
+/// Identifies the keys of a scope as a preview had them, whether or not its write was applied later.
+#[derive(Debug)]
+pub struct ScopeVersion {
+    origin: Origin,
+    /// The keys that the dry run wrote, and whether each existed afterwards.
+    written: BTreeMap<Bytes, bool>,
+    key_count: u64,
+}
+
+impl ScopeVersion {
+    pub fn memory_bytes(&self) -> usize {
+        self.written.keys().map(|key| 2 * size_of::<Bytes>() + key.len()).sum()
+    }
 }
 
 impl Preview {
-    fn new(machine: Machine) -> Self {
-        Self { covered: CoveredWrites::find(&machine.root, &machine.pending_records), machine }
+    fn new(machine: Machine, view: &View) -> Self {
+        let origin = Origin { store: Arc::downgrade(&view.root.values), revision: view.revision() };
+        Self { covered: CoveredWrites::find(&machine.root, &machine.pending_records), machine, origin }
+    }
+
+    pub fn identify_scope(&self, scope: &Scope) -> ScopeVersion {
+        let Machine { root, pending_records, .. } = &self.machine;
+        let records = pending_records.iter().filter(|record| scope.strip_from(&record.key).is_some());
+        let written = records.map(|record| (Bytes::copy_from_slice(&record.key), record.kind == RecordKind::Put));
+        let key_count = count_live_keys(root, &scope.to_range(), root.numbers.revision);
+        ScopeVersion { origin: self.origin.clone(), written: written.collect(), key_count }
+    }
+
+    /// Returns the keys whose values may differ from those of `earlier`, without visiting the others. Returns `None` if the
+    /// scope may have other keys now, or if a value cannot be read.
+    pub fn read_changed_values(
+        &self,
+        scope: &Scope,
+        earlier: &ScopeVersion,
+        mask: Option<&dyn Mask>,
+    ) -> Option<Vec<KeyValue>> {
+        let (source, range, since) =
+            (ReadSource { mask, ..self.machine.read_source() }, scope.to_range(), earlier.origin.revision);
+        let is_comparable = self.origin.store.ptr_eq(&earlier.origin.store) && since <= self.origin.revision;
+        if !is_comparable || count_live_keys(source.root, &range, source.newest) != earlier.key_count {
+            return None;
+        }
+        let newer = iter_live_keys(source.root, &range, Direction::Forward, source.newest, since).map(|live| live.key);
+        let rewritten =
+            earlier.written.keys().filter_map(|key| source.root.index.get(key)).filter(|key| key.head.is_live());
+        let changed: BTreeMap<_, _> = newer.chain(rewritten).map(|record| (record.key(), record)).collect();
+        // The number of keys is the same. So if each of these existed then, no other key has come or gone.
+        let mut bytes = 0;
+        let read = |(key, record): (&[u8], &KeyRecord)| {
+            bytes += key.len() + record.head.value_size as usize;
+            let has_existed = earlier.written.get(key).copied().unwrap_or(record.head.create <= since);
+            (has_existed && bytes <= CHECKED_BYTES_MAX)
+                .then(|| source.read_key_value(record, record.head.place(), false).ok())?
+        };
+        changed.into_iter().map(read).collect()
     }
 
     /// Returns the digest for a `SchemaCheck`.

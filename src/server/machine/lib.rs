@@ -33,7 +33,7 @@ mod trim;
 mod writer;
 
 pub use apply::{validate_command, validate_envelope, validate_within_limit};
-pub use dry_run::{DryRunOutcome, Preview, Usage};
+pub use dry_run::{DryRunOutcome, Preview, ScopeVersion, Usage};
 pub use image::restore::verify::{Spill, Verified};
 pub use image::salvage::SalvagedImage;
 pub use image::{BlockCopies, Image};

@@ -68,8 +68,7 @@ fn check_on_a_small_stack(schema: Value, format: &str, text: &str) -> Violations
         assert!(formats::measure_depth(&document) <= names::DEPTH_MAX + JSON_DEPTH_MAX + 1);
         assert!(!document.clone().to_string().is_empty());
         let read_previous = || Some(PreviousKeys { entries: entries.to_vec(), unreadable_writes: Vec::new() });
-        let earlier = Earlier { last_valid: None, read_previous: &read_previous };
-        let added = schema.check_within(&scope, &entries, earlier, &mut |_| true, &|_| true).unwrap().violations;
+        let added = schema.check_within(&scope, &entries, &read_previous, &mut |_| true, &|_| true).unwrap().violations;
         assert!(added.is_empty(), "{added}");
         schema.check(&scope, &entries, &mut |_| true)
     };

@@ -70,25 +70,6 @@ pub struct Schema {
     tree_bytes: usize,
 }
 
-/// What a check knows of the scope's earlier keys.
-#[derive(Clone, Copy)]
-pub struct Earlier<'a> {
-    /// It must come from this schema's verdict on the same scope.
-    pub last_valid: Option<&'a ValidKeys>,
-    /// It is called only if the keys are invalid. With `None`, every violation counts.
-    pub read_previous: &'a dyn Fn() -> Option<PreviousKeys>,
-}
-
-impl Earlier<'_> {
-    const NOTHING: Self = Self { last_valid: None, read_previous: &|| None };
-}
-
-impl std::fmt::Debug for Earlier<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Earlier").field("last_valid", &self.last_valid).finish_non_exhaustive()
-    }
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     /// Only the document is wanted.
@@ -149,17 +130,18 @@ impl Schema {
     /// Checks the keys of a prefix or the one key that `scope` names. `can_show` says which keys' values may be quoted.
     #[must_use]
     pub fn check(&self, scope: &Bytes, entries: &[KeyValue], can_show: &mut dyn FnMut(&Bytes) -> bool) -> Violations {
-        let verdict = self.check_within(scope, entries, Earlier::NOTHING, can_show, &|_| true);
+        let verdict = self.check_within(scope, entries, &|| None, can_show, &|_| true);
         verdict.expect("all memory is granted").violations
     }
 
     /// Like `check`, but asks before it uses memory, and leaves out the violations that were there before a write. Returns
-    /// `None` if it gets too little memory to decide.
+    /// `None` if it gets too little memory to decide. `read_previous` is called only if the keys are invalid. If it returns
+    /// `None`, every violation counts.
     pub fn check_within(
         &self,
         scope: &Bytes,
         entries: &[KeyValue],
-        earlier: Earlier<'_>,
+        read_previous: &dyn Fn() -> Option<PreviousKeys>,
         can_show: &mut dyn FnMut(&Bytes) -> bool,
         can_use: MemoryGate<'_>,
     ) -> Option<Verdict> {
@@ -169,20 +151,12 @@ impl Schema {
             violations.add(&scope, &scope.0, format!("is too large to check: one schema can cover {limits}"));
             return Some(Verdict { violations, valid_keys: None });
         }
-        let valid_keys =
-            earlier.last_valid.and_then(|valid| self.accept_changed_values(&scope, entries, valid, can_use));
-        if valid_keys.is_some() {
-            return Some(Verdict { violations, valid_keys });
-        }
         let (document, reading, used_bytes) = self.examine(&scope, entries, can_use)?;
         if reading.findings.is_empty() {
             // A second reading is guided by the errors of all keys, so a check of a few could not repeat it. And a
             // whole check must still fit into memory once shortened ones have let the document grow.
             let can_shorten = !reading.is_reread && can_use(used_bytes + last_valid::COST_MAX);
-            let cost = reading.cost;
-            // The copy reuses the document's memory.
-            drop((reading, document));
-            let valid_keys = can_shorten.then(|| ValidKeys::copy_from(entries, cost)).flatten();
+            let valid_keys = can_shorten.then(|| ValidKeys::new(entries, reading.cost)).flatten();
             return Some(Verdict { violations, valid_keys });
         }
 
@@ -192,7 +166,7 @@ impl Schema {
         let kept_bytes =
             document::estimate_unparsed_bytes(entries) + findings.iter().map(Finding::memory_bytes).sum::<usize>();
         let can_use_more = |bytes: usize| can_use(bytes.saturating_add(kept_bytes));
-        let excused = (earlier.read_previous)().map(|previous| self.list_excused(&scope, &previous, &can_use_more));
+        let excused = read_previous().map(|previous| self.list_excused(&scope, &previous, &can_use_more));
         let excused = excused.unwrap_or_default();
         for (finding, fingerprint) in findings.iter().zip(fingerprints) {
             if fingerprint.is_none_or(|fingerprint| !excused.contains(&fingerprint)) {

@@ -106,7 +106,6 @@ impl Schema {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Earlier;
     use crate::tests::{PYDANTIC, compile, parse_entry};
     use serde_json::json;
 
@@ -127,9 +126,8 @@ mod tests {
         let unreadable_writes = || unreadable.iter().copied().map(Bytes::from).collect();
         let read_previous =
             || Some(PreviousKeys { entries: parse_entries(before), unreadable_writes: unreadable_writes() });
-        let earlier = Earlier { last_valid: None, read_previous: &read_previous };
         let entries = parse_entries(&format!("{before};{write}"));
-        let verdict = schema.check_within(&"p/".into(), &entries, earlier, &mut |_| true, &|_| true).unwrap();
+        let verdict = schema.check_within(&"p/".into(), &entries, &read_previous, &mut |_| true, &|_| true).unwrap();
         let is_valid = schema.check(&"p/".into(), &entries, &mut |_| true).is_empty();
         assert!(is_valid || verdict.valid_keys.is_none(), "excused keys must not count as valid later");
         assert_eq!(verdict.violations.omitted, 0);
@@ -259,9 +257,14 @@ mod tests {
 
     #[test]
     fn valid_result_does_not_read_the_earlier_keys() {
-        let earlier = Earlier { last_valid: None, read_previous: &|| panic!("they were read") };
-        let verdict =
-            compile(integers()).check_within(&"p/".into(), &parse_entries("a=1"), earlier, &mut |_| true, &|_| true);
+        let read_previous = || panic!("they were read");
+        let verdict = compile(integers()).check_within(
+            &"p/".into(),
+            &parse_entries("a=1"),
+            &read_previous,
+            &mut |_| true,
+            &|_| true,
+        );
         assert!(verdict.unwrap().violations.is_empty());
     }
 }

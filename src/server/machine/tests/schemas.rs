@@ -6,6 +6,7 @@ use super::support::{
 };
 use crate::Preview;
 use proptest::prelude::*;
+use std::collections::BTreeMap;
 use tenure_model::key::rules::Scope;
 use tenure_model::limits::SCHEMA_TURN_MS;
 use tenure_model::log::{Command, Op, Proposal, Reply, SchemaCheck};
@@ -115,4 +116,60 @@ fn writers_that_lost_a_race_go_first_in_order() {
     rig.apply_proposal(check(&rig, &command, 2)).unwrap();
     assert_eq!(turns(&rig, 0), [false, false, true]);
     assert_eq!(turns(&rig, SCHEMA_TURN_MS), [true; 3]);
+}
+
+proptest! {
+    /// A step writes or deletes up to two keys. It may be previewed, applied, or both, and history may be compacted.
+    #[test]
+    fn changed_values_lead_from_an_earlier_preview_to_a_later_one(
+        steps in prop::collection::vec((prop::collection::btree_map(0..3_u8, 0..4_u8, 1..3), 0..8_u8), 40),
+    ) {
+        let (mut rig, scope) = (Rig::new(), Scope("p/".into()));
+        let to_values = |entries: Vec<KeyValue>| entries.into_iter().map(|entry| (entry.key, entry.value));
+        let mut earlier = None;
+        for (writes, choices) in steps {
+            let to_op = |(key, value): (u8, u8)| match value {
+                0 => delete_op(&format!("p/{key}")),
+                _ => put_op(&format!("p/{key}"), &value.to_string()),
+            };
+            let proposal = anonymous_proposal(txn_command(writes.into_iter().map(to_op).collect()));
+            let view = rig.machine.reader().view();
+            let preview = view.preview_proposal(&proposal, 0).unwrap().1;
+            let whole: BTreeMap<_, _> = to_values(preview.read_scope(&scope, None).unwrap()).collect();
+            if let Some((version, old)) = &earlier && let Some(changed) = preview.read_changed_values(&scope, version, None) {
+                let mut known = BTreeMap::clone(old);
+                prop_assert!(known.keys().eq(whole.keys()));
+                known.extend(to_values(changed));
+                prop_assert_eq!(&known, &whole);
+            }
+            if choices & 1 == 0 {
+                earlier = Some((preview.identify_scope(&scope), whole));
+            }
+            drop((preview, view));
+            if choices & 2 == 0 {
+                rig.apply_proposal(proposal).unwrap();
+            }
+            if choices & 4 == 0 {
+                rig.apply_command(Command::Compact { revision: rig.machine.root.numbers.revision }).ok();
+                rig.trim_fully();
+            }
+        }
+    }
+}
+
+#[test]
+fn preview_reads_only_changed_values_and_none_across_a_restore() {
+    let (mut rig, scope) = (Rig::new(), Scope("p/".into()));
+    for number in 0..100 {
+        rig.put(&format!("p/{number}"), "old");
+    }
+    let preview = |rig: &Rig, key| {
+        let proposal = anonymous_proposal(txn_command(vec![put_op(key, "new")]));
+        rig.machine.reader().view().preview_proposal(&proposal, 0).unwrap().1
+    };
+    let earlier = preview(&rig, "p/1").identify_scope(&scope);
+    rig.put("p/2", "other");
+    let changed = preview(&rig, "p/3").read_changed_values(&scope, &earlier, None).unwrap();
+    assert_eq!(changed.iter().map(|entry| &entry.value).collect::<Vec<_>>(), ["old", "other", "new"]);
+    assert_eq!(preview(&rig.restore_copy(), "p/3").read_changed_values(&scope, &earlier, None), None);
 }

@@ -43,7 +43,7 @@ pub struct MemoryShares {
     pub plan_bytes: u64,
     pub schema_check_bytes: u64,
     pub schema_cache_bytes: u64,
-    /// Copies of the keys that last passed a schema's check.
+    /// What is known of the keys that last passed a schema's check.
     pub valid_keys_bytes: u64,
     pub group_0: GroupShares,
     pub other_groups: GroupShares,

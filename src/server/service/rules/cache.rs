@@ -1,5 +1,5 @@
 //! Compiled schemas, by their source. No entry can be out of date, and namespaces with the same schema share one.
-//! Beside them are the keys that last passed each scope's check, which a check compares by their content.
+//! Beside them is what is known of the keys that last passed each scope's check.
 //!
 //! This module must not know how keys are checked.
 
@@ -11,6 +11,7 @@ use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use tenure_machine::ScopeVersion;
 use tenure_model::NamespaceId;
 use tenure_model::key::rules::Scope;
 use tenure_model::limits::memory_shares::MemoryShares;
@@ -35,7 +36,13 @@ pub(crate) struct SchemaCache {
 struct LastValid {
     /// The schema that accepted the keys. It is compared by its address, which `Weak` keeps from being reused.
     schema: Weak<Schema>,
-    keys: Arc<ValidKeys>,
+    passed: Arc<PassedKeys>,
+}
+
+#[derive(Debug)]
+pub(super) struct PassedKeys {
+    pub(super) keys: ValidKeys,
+    pub(super) version: ScopeVersion,
 }
 
 #[derive(Debug, Clone)]
@@ -43,7 +50,8 @@ struct BySize;
 
 impl Weighter<(NamespaceId, Bytes), LastValid> for BySize {
     fn weight(&self, (_, scope): &(NamespaceId, Bytes), valid: &LastValid) -> u64 {
-        (size_of::<Schema>() + scope.len() + valid.keys.memory_bytes()) as u64
+        (size_of::<Schema>() + scope.len() + valid.passed.keys.memory_bytes() + valid.passed.version.memory_bytes())
+            as u64
     }
 }
 
@@ -110,18 +118,20 @@ impl SchemaCache {
         Ok(schema)
     }
 
-    pub(super) fn find_valid_keys(
+    /// Returns the compiled schema and the keys that it has last accepted, if both are cached.
+    pub(super) fn find_passed_keys(
         &self,
         namespace: NamespaceId,
         scope: &Scope,
-        schema: &Arc<Schema>,
-    ) -> Option<Arc<ValidKeys>> {
-        let valid = self.last_valid.get(&(namespace, scope.0.clone()))?;
-        (valid.schema.as_ptr() == Arc::as_ptr(schema)).then_some(valid.keys)
+        source: &[u8],
+    ) -> Option<(Arc<Schema>, Arc<PassedKeys>)> {
+        let (schema, valid) = (self.compiled.get(source)?, self.last_valid.get(&(namespace, scope.0.clone()))?);
+        (valid.schema.as_ptr() == Arc::as_ptr(&schema)).then_some((schema, valid.passed))
     }
 
-    pub(super) fn keep_valid_keys(&self, namespace: NamespaceId, scope: &Scope, schema: &Arc<Schema>, keys: ValidKeys) {
-        let valid = LastValid { schema: Arc::downgrade(schema), keys: Arc::new(keys) };
+    pub(super) fn keep_passed_keys(&self, namespace: NamespaceId, scope: &Scope, source: &[u8], passed: PassedKeys) {
+        let Some(schema) = self.compiled.get(source) else { return };
+        let valid = LastValid { schema: Arc::downgrade(&schema), passed: Arc::new(passed) };
         self.last_valid.insert((namespace, Bytes::copy_from_slice(&scope.0)), valid);
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! This module must not know how the write is proposed.
 
-use super::cache::SchemaCache;
+use super::cache::{PassedKeys, SchemaCache};
 use super::masking::HiddenSecrets;
 use super::secrets::Secrets;
 use crate::cluster::memory_pools::explain_oversized_tree;
@@ -25,7 +25,7 @@ use tenure_model::log::{Command, Proposal};
 use tenure_model::{
     Caller, Failure, Fault, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, NamespaceId, Need, Rejection, Revision, Why,
 };
-use tenure_schema::{Earlier, PreviousKeys, Schema};
+use tenure_schema::{PreviousKeys, Schema, ValidKeys, Verdict};
 
 /// A dry run that adds no violation.
 pub(crate) struct ValidTrial {
@@ -97,7 +97,7 @@ impl Validation {
         kept_bytes: usize,
         read_previous: &dyn Fn() -> Option<PreviousKeys>,
         can_show: &mut dyn FnMut(&Bytes) -> bool,
-    ) -> Result<Option<Violations>, Rejection> {
+    ) -> Result<Option<Verdict>, Rejection> {
         let schema_bytes = kept_bytes + self.cache.estimate_compile_bytes(source);
         self.reserve(schema_bytes)?;
         let Ok(schema) = self.cache.compile(source) else { return Ok(None) };
@@ -105,16 +105,26 @@ impl Validation {
             return Err(Rejection::secret_hidden(key));
         }
         let can_use = |bytes: usize| self.can_use(bytes.saturating_add(schema_bytes));
-        // The time of a shortened check could tell a caller whether its guess equals a value that it may not read.
-        let last_valid = self.cache.find_valid_keys(self.namespace, scope, &schema);
-        let last_valid = last_valid.filter(|_| self.view.require_access(&self.caller, &scope.to_range()).is_ok());
-        let earlier = Earlier { last_valid: last_valid.as_deref(), read_previous };
-        let verdict = schema.check_within(&scope.0, entries, earlier, can_show, &can_use);
-        let verdict = verdict.ok_or_else(|| explain_oversized_tree(self.largest_bytes))?;
-        if let Some(keys) = verdict.valid_keys {
-            self.cache.keep_valid_keys(self.namespace, scope, &schema, keys);
-        }
-        Ok(Some(verdict.violations))
+        let verdict = schema.check_within(&scope.0, entries, read_previous, can_show, &can_use);
+        verdict.ok_or_else(|| explain_oversized_tree(self.largest_bytes)).map(Some)
+    }
+
+    /// Judges only the values that have changed since the scope last passed. `None` is no verdict.
+    fn accept_changed_values(
+        &self,
+        preview: &Preview,
+        scope: &Scope,
+        source: &[u8],
+        kept_bytes: usize,
+        mask: Option<&dyn Mask>,
+    ) -> Option<ValidKeys> {
+        // The time of a shortened check could tell a caller something about values that it may not read.
+        self.view.require_access(&self.caller, &scope.to_range()).ok()?;
+        let (schema, passed) = self.cache.find_passed_keys(self.namespace, scope, source)?;
+        let changed = preview.read_changed_values(scope, &passed.version, mask)?;
+        schema.accept_changed_values(scope, &changed, &passed.keys, &|bytes| {
+            self.can_use(bytes.saturating_add(kept_bytes))
+        })
     }
 
     fn check(&self, preview: &Preview, purpose: Purpose, missing: &[Bytes]) -> Result<(), Failure> {
@@ -145,8 +155,24 @@ impl Validation {
         }
         let mut can_show = |key: &Bytes| self.can_read(key) && !secrets.contains(key);
         let (mut violations, mut checked, mut masked_key) = (Violations::default(), 0, None);
+        let mut count_check = || {
+            checked += 1;
+            match checked > SCHEMAS_PER_WRITE_MAX {
+                true => Err(invalid("keys", format!("one write can touch {SCHEMAS_PER_WRITE_MAX} schemas: split it"))),
+                false => Ok(()),
+            }
+        };
         for scope in preview.list_scopes() {
             let Some(stored) = preview.read_schema(scope)? else { continue };
+            let keep_passed = |keys| {
+                let passed = PassedKeys { keys, version: preview.identify_scope(scope) };
+                self.cache.keep_passed_keys(self.namespace, scope, &stored.value, passed);
+            };
+            if let Some(keys) = self.accept_changed_values(preview, scope, &stored.value, kept_bytes, mask) {
+                count_check()?;
+                keep_passed(keys);
+                continue;
+            }
             let (entries, repaired) = match preview.read_scope(scope, mask) {
                 // Lost values would block each other's repair. So a write that replaces nothing else is judged only by
                 // its own keys, and the last such write by the whole scope.
@@ -164,17 +190,15 @@ impl Validation {
                 continue;
             }
             masked_key = masked_key.or_else(|| entries.iter().find(|kv| kv.is_masked()).map(|kv| kv.key.clone()));
-            checked += 1;
-            if checked > SCHEMAS_PER_WRITE_MAX {
-                return Err(invalid("keys", format!("one write can touch {SCHEMAS_PER_WRITE_MAX} schemas: split it")));
-            }
+            count_check()?;
             let fault = Cell::new(None);
             let read_previous = || self.read_previous(preview, scope, mask).map_err(|it| fault.set(Some(it))).ok()?;
             let found =
                 self.check_entries(&stored.value, scope, &entries, kept_bytes, &read_previous, &mut can_show)?;
             fault.take().map_or(Ok(()), Err)?;
             // Before release 0.4.0, anything could be stored under a schema's key. `doctor` names such keys.
-            if let Some(mut found) = found {
+            if let Some(Verdict { violations: mut found, valid_keys }) = found {
+                valid_keys.filter(|_| repaired.is_none()).into_iter().for_each(keep_passed);
                 repaired.iter().for_each(|keys| found.retain_keys(keys));
                 violations.append(found);
             }
@@ -307,7 +331,7 @@ impl Rules<'_> {
                 return Ok(true);
             };
             let found = validation.check_entries(&stored.value, &scope, &entries, 0, &|| None, &mut |_| false)?;
-            Ok(found.is_some_and(|found| entries.is_empty() && !scope.is_prefix() || found.is_empty()))
+            Ok(found.is_some_and(|found| entries.is_empty() && !scope.is_prefix() || found.violations.is_empty()))
         };
         self.core.run_validation(context, work).await
     }
