@@ -84,6 +84,8 @@ KEYS = "--keys sequential --key-space 100"
 WORKLOADS = [
     Workload("put REST", f"put -c 1 {KEYS}", "-n 100", "-n 900"),
     Workload("put gRPC", f"put --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 900"),
+    # Unlike those above, these writes are too far apart for one to carry the commit of the one before at once.
+    Workload("spaced put gRPC", f"put --grpc -c 1 --clients 1 --rate 25 {KEYS}", "-n 10", "-n 100"),
     Workload("get REST", f"get --no-fill -c 1 {KEYS}", "-n 100", "-n 2100"),
     Workload("get gRPC", f"get --no-fill --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 2100"),
     Workload("cas REST", "cas -c 1", "-d 1s", "-d 7s"),

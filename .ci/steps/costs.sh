@@ -12,6 +12,6 @@ prepare() {
 
 check() {
     local binaries=("$(cat "$RUN_DIR/last-release")" "$TARGET/release/tenure")
-    scripts/count-costs.py --ratio-max 1.03 --quick --only 'get|event|put|cas' "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.03 --quick --only '^(get|event|put|cas)' "${binaries[@]}"
     scripts/count-costs.py --ratio-max 1.03 --members 3 --quick --only 'get|put' "${binaries[@]}"
 }

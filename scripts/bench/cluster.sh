@@ -273,8 +273,25 @@ scenarios() {
     scenario 'mixed 90:10, 64 connections' mixed --connections 64
 }
 
+# Like `grpc`, while every member has a watcher of other keys.
+grpc_beside_watchers() {
+    local endpoint watchers=()
+    for endpoint in ${tenure//,/ } ${other//,/ } ${etcd//,/ }; do
+        curl -fsN --noproxy '*' -o /dev/null -d '{"create_request":{"key":"eA==","range_end":"eQ=="}}' \
+            "http://$endpoint/v3/watch" &
+        watchers+=($!)
+    done
+    grpc "$@"
+    kill "${watchers[@]}"
+    wait "${watchers[@]}" 2>/dev/null || true
+}
+
 grpc_scenarios() {
     local long=(--duration "${seconds}s")
+    # So few writes need longer for a steady figure.
+    local spaced=(put --clients 1 --rate 100 --duration "$((2 * seconds))s" --seed 1)
+    grpc 'put, 100 a second' "${spaced[@]}"
+    grpc_beside_watchers 'put, 100 a second, watchers of other keys' "${spaced[@]}"
     grpc 'put, 1 client' put --clients 1 "${long[@]}" --seed 1
     [ "$count" = 1 ] || first_endpoint=follower grpc 'put, 1 client of a follower' put --clients 1 "${long[@]}" --seed 1
     grpc 'put, 64 clients' put "${long[@]}" --seed 1

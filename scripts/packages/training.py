@@ -32,6 +32,9 @@ LOADS = [
 ]
 OTHER_LOADS = [
     "put --grpc --clients 1 --warm-up 0s -d 3s",
+    # Writes with pauses between them take other paths, and most stores get little else.
+    "put --grpc --clients 1 --rate 200 --warm-up 0s -d 10s",
+    "put --connections 1 --rate 200 --warm-up 0s -d 10s",
     "mixed --etcd --no-fill --reads 50 --warm-up 0s -d 1s",
     "lease --leases 5000 --expire 5s",
     # This is enough data for each member to write a snapshot.
