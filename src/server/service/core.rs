@@ -285,7 +285,7 @@ impl Core {
 
     /// Returns how old this member's state may be. If that exceeds `bound`, the leader has to confirm the state.
     async fn check_staleness(&self, context: &Context, bound: Option<Duration>) -> Result<Option<u64>, Failure> {
-        self.parts().consensus.reads().keep_current();
+        self.parts().consensus.reads().catch_up().await;
         let state = self.parts().consensus.state();
         if !state.recovered {
             // State that clients read here before a restart may not have been reapplied yet.
@@ -361,9 +361,6 @@ impl Core {
     }
 
     pub(super) async fn wait_for_revision(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
-        if revision > self.view().revision() {
-            self.parts().consensus.reads().catch_up().await;
-        }
         self.wait_for_revision_until(revision, within, self.shutdown_token().cancelled()).await
     }
 
@@ -395,10 +392,13 @@ impl Core {
         if is_reached(&applied.borrow_and_update()) {
             return Ok(());
         }
-        let reached = applied.wait_for(is_reached);
+        let reached = async {
+            self.parts().consensus.reads().catch_up().await;
+            applied.wait_for(is_reached).await.map(drop)
+        };
         tokio::select! {
             waited = tokio::time::timeout(within, reached) => match waited {
-                Ok(Ok(_)) => Ok(()),
+                Ok(Ok(())) => Ok(()),
                 Ok(Err(_)) => Err(Failure::not_proposed(Why::ShuttingDown)),
                 Err(_) => Err(Failure::not_proposed(Why::RevisionNotReached)),
             },

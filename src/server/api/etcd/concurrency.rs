@@ -120,6 +120,7 @@ impl GrpcHandler {
     ) -> Result<ResponseStream<election::LeaderResponse>, Status> {
         let context = self.stream_context(&request)?;
         let name = request.into_inner().name;
+        self.service().watches().catch_up().await;
         let observer = self
             .service()
             .queue()

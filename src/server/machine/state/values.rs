@@ -80,7 +80,7 @@ pub(crate) struct ValueCache {
     /// Whether the keys belong to another store. If so, there is no accounting and no slot is filled.
     is_untracked: bool,
     /// The bytes held by the slots of the newest index.
-    used_bytes: AtomicU64,
+    slot_bytes: AtomicU64,
     /// The bytes of its inline values.
     inline_bytes: AtomicU64,
     superseded: Cache<(Revision, u32), KeyRecord, ByteWeighter>,
@@ -116,7 +116,7 @@ impl ValueCache {
             store,
             shared: room,
             is_untracked: false,
-            used_bytes: AtomicU64::new(0),
+            slot_bytes: AtomicU64::new(0),
             inline_bytes: AtomicU64::new(0),
             superseded: Cache::with_weighter(former, former_bytes, ByteWeighter),
             writes_since_prev_read: AtomicU64::new(WRITES_WITHOUT_PREV_READ_MAX),
@@ -230,7 +230,7 @@ impl ValueCache {
     }
 
     fn record_memory_change(&self, change: MemoryChange) {
-        add_memory_change([&self.used_bytes, &self.shared.used_bytes], change);
+        add_memory_change([&self.slot_bytes, &self.shared.used_bytes], change);
     }
 
     /// Caches a superseded version if previous values have been requested recently.
@@ -253,22 +253,22 @@ impl ValueCache {
         self.superseded.remove(&(place.main, place.sub));
     }
 
-    /// Half of the budget is split evenly between the stores, and a store whose slots are below its share always has room, so one store
-    /// cannot starve the others.
+    /// Half of the budget is split evenly between the stores. A store whose slots are below its share always has room, so
+    /// one store cannot starve the others.
     fn has_room_for(&self, bytes: u64) -> bool {
         let SharedBudget { budget, used_bytes, store_count, .. } = &*self.shared;
         let own_share = || *budget / (2 * store_count.load(Ordering::Relaxed).max(1));
-        load_byte_count(used_bytes) + bytes < *budget || load_byte_count(&self.used_bytes) + bytes < own_share()
+        load_byte_count(used_bytes) + bytes < *budget || load_byte_count(&self.slot_bytes) + bytes < own_share()
     }
 
     pub(crate) fn cached_bytes(&self) -> u64 {
-        load_byte_count(&self.used_bytes) + load_byte_count(&self.inline_bytes)
+        load_byte_count(&self.slot_bytes) + load_byte_count(&self.inline_bytes)
     }
 }
 
 impl Drop for ValueCache {
     fn drop(&mut self) {
-        let (slot_bytes, inline_bytes) = (*self.used_bytes.get_mut(), *self.inline_bytes.get_mut());
+        let (slot_bytes, inline_bytes) = (*self.slot_bytes.get_mut(), *self.inline_bytes.get_mut());
         self.shared.used_bytes.fetch_sub(slot_bytes.wrapping_add(inline_bytes), Ordering::Relaxed);
         self.shared.inline_bytes.fetch_sub(inline_bytes, Ordering::Relaxed);
         self.shared.store_count.fetch_sub(1, Ordering::Relaxed);

@@ -5,7 +5,6 @@
 //! of the log. Invariant: nothing is proposed or read through this handle until that is done.
 
 use crate::handle::backup_work::BackupWork;
-use crate::handle::commit_demand::CommitDemand;
 use crate::handle::disk_scrub;
 use crate::handle::integrity::Integrity;
 use crate::handle::leadership::elections::Elections;
@@ -23,6 +22,7 @@ use crate::handle::roster::Roster;
 use crate::handle::storage::Storage;
 use crate::handle::unblock;
 use crate::link::agreement::Agreement;
+use crate::link::commit_demand::CommitDemand;
 use crate::link::leader_contact::LeaderContact;
 use crate::link::network::Network;
 use crate::link::server_changes::watch_server_changes;
@@ -234,6 +234,7 @@ impl Consensus {
             outages: Mutex::default(),
             agreement: Agreement::new(health.clone()),
             commit_notices: network.commit_notices.clone(),
+            commit_demand: CommitDemand::default(),
             confirmed_by: Mutex::default(),
             #[cfg(feature = "planted-bugs")]
             acceptances: network.acceptances.clone(),
@@ -248,7 +249,6 @@ impl Consensus {
             snapshots,
             batcher,
             backup_work: BackupWork::default(),
-            commit_demand: CommitDemand::default(),
             unwanted_index: AtomicU64::new(0),
             space: watch::Sender::default(),
             stalled_entry: Mutex::default(),

@@ -4,7 +4,6 @@
 
 mod apply_stall;
 mod backup_work;
-mod commit_demand;
 pub(super) mod consensus;
 pub(super) mod disk_scrub;
 pub(super) mod erase;

@@ -4,10 +4,11 @@
 //! only if it is complete, matches its digest, belongs to this cluster, and is consistent with the vote it came with
 //! and with what is committed here (openraft panics otherwise).
 
-use crate::handle::commit_demand::AwaitedEntries;
 use crate::handle::consensus::Consensus;
 use crate::handle::export::{answer_export, answer_fetch};
+use crate::handle::replica::Replica;
 use crate::handle::unblock::find_fate;
+use crate::link::commit_demand::AwaitedEntries;
 use crate::link::read_index::Requester;
 use crate::protocol::message::{AppendAnswer, Call, Change, Head, Purpose};
 use crate::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
@@ -197,7 +198,8 @@ impl Responder<'_> {
         let (declines_notice, mut awaited) = (Arc::new(AtomicBool::new(false)), AwaitedEntries::default());
         let (receiver, verdict) = (self.0.clone(), Arc::clone(&declines_notice));
         let requests = requests.inspect(move |request| {
-            awaited.judge_append(receiver.replica(), request).inspect(|it| verdict.store(*it, Ordering::Relaxed));
+            let Replica { link, batcher, .. } = receiver.replica();
+            awaited.judge_append(link, batcher, request).inspect(|it| verdict.store(*it, Ordering::Relaxed));
         });
         let (contact, mut open_stream) = (self.0.replica().link.leader_contact.clone(), None);
         let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {

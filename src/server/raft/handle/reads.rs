@@ -173,16 +173,12 @@ impl Reads {
         applier.blockage.skips_through().map_or(Ok(()), |_| Err(Failure::not_proposed(Why::NotReady)))
     }
 
-    /// Call this for a read without a barrier. For a while, this member then learns of each commit at once.
-    pub fn keep_current(&self) {
-        self.replica.commit_demand.record_read();
-    }
-
-    /// Like `keep_current`, and fetches a commit that this member has not asked for. It gives up when a heartbeat would
-    /// have brought that commit, so it is no barrier.
+    /// Call this before a read or a wait that has no barrier. It fetches a commit whose notice this follower has declined,
+    /// and asks for the next notices. It gives up when a heartbeat would have brought that commit, so it needs no leader.
     pub async fn catch_up(&self) {
-        let Replica { commit_demand, link, options, .. } = &*self.replica;
-        self.keep_current();
+        let Replica { link, options, .. } = &*self.replica;
+        let commit_demand = &link.commit_demand;
+        commit_demand.record_read();
         if let Some(index) = commit_demand.find_declined().filter(|index| !link.applier.progress().covers(*index)) {
             Box::pin(self.wait_for_barrier(options.heartbeat)).await.ok();
             commit_demand.forget_declined(index);

@@ -3,7 +3,6 @@
 //! It must not know any of those components.
 
 use crate::handle::backup_work::BackupWork;
-use crate::handle::commit_demand::CommitDemand;
 use crate::link::{LeaderStatus, Link, time_since_quorum_ack};
 use crate::proposals::batcher::Batcher;
 use crate::protocol::types::{Member, MemberId};
@@ -71,7 +70,6 @@ pub(super) struct Replica {
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) batcher: Batcher,
     pub(super) backup_work: BackupWork,
-    pub(super) commit_demand: CommitDemand,
     /// The log up to this index is erased, damaged or in the way, so it must go even if another member still needs it.
     pub(super) unwanted_index: AtomicU64,
     /// The member's free disk space beyond its reserve, and how this replica uses the disk.

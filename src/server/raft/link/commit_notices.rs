@@ -1,7 +1,7 @@
 //! Skips the appends that only announce a commit, unless the follower needs them.
 //!
 //! After each commit, openraft sends every follower an empty append with the new commit index. The next entry and the next
-//! heartbeat carry that index too, so a follower on which nothing waits declines the notice (`handle::commit_demand`). It
+//! heartbeat carry that index too, so a follower on which nothing waits declines the notice (`commit_demand`). It
 //! then wakes up once per write instead of twice. During a run of closely spaced writes, a notice that is wanted also
 //! waits briefly for the next entry, and is dropped if that comes.
 //!

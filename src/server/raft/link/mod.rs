@@ -2,6 +2,7 @@
 
 pub(super) mod agreement;
 pub(super) mod barrier;
+pub(super) mod commit_demand;
 pub(super) mod commit_notices;
 mod install;
 pub(super) mod leader_contact;
@@ -15,6 +16,7 @@ pub(super) mod suspicion;
 pub(super) mod transfer;
 
 use crate::link::agreement::Agreement;
+use crate::link::commit_demand::CommitDemand;
 use crate::link::commit_notices::CommitNotices;
 use crate::link::leader_contact::LeaderContact;
 use crate::link::stall::TransferLeadership;
@@ -73,6 +75,7 @@ pub(crate) struct Link {
     pub(crate) outages: Mutex<Outages>,
     pub(crate) agreement: Agreement,
     pub(crate) commit_notices: CommitNotices,
+    pub(crate) commit_demand: CommitDemand,
     /// The members that most recently confirmed this member's leadership.
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
     #[cfg(feature = "planted-bugs")]

@@ -559,7 +559,7 @@ impl Applier {
             self.retired.lock().push(store);
         }
         match batch.proposals.iter().all(|proposal| matches!(proposal.command, Command::Txn(_))) {
-            true => self.update_progress_of_keys(&machine),
+            true => self.update_only_progress(&machine),
             false => self.update_progress(&machine),
         }
     }
@@ -572,11 +572,12 @@ impl Applier {
 
     /// Must be called with the machine locked, because a long command reports its progress from another thread.
     fn update_progress(&self, machine: &Machines) {
-        self.update_progress_of_keys(machine);
+        self.update_only_progress(machine);
         self.administration.send_replace(());
     }
 
-    fn update_progress_of_keys(&self, machine: &Machines) {
+    /// Does not signal `administration`.
+    fn update_only_progress(&self, machine: &Machines) {
         let last = self.progress();
         let timed_at = if machine.log_time() == last.time { last.timed_at } else { self.clock.monotonic() };
         self.progress.send_replace(measure_applied_progress(machine, &self.readers, timed_at));

@@ -4,6 +4,7 @@ use super::network::Cluster;
 use super::{LONG, Node};
 use crate::Publisher;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure_machine::{Changes, levels};
 use tenure_model::NamespaceId;
@@ -47,6 +48,7 @@ async fn follower_gets_a_notice_only_if_something_waits_there() {
     let cluster = start_at_level(levels::DECLINED_NOTICES).await;
     let [leader, second, third] = [1, 2, 3].map(|id| &cluster.nodes[&id]);
     assert!(count_prompt_commits(leader, second, "unwatched").await <= 1);
+    assert!(cluster.net.has_declined_notice.load(Ordering::Relaxed));
     assert_eq!(count_prompt_commits(leader, second, "watched").await, 10);
     assert_eq!(count_prompt_commits(second, second, "forwarded").await, 10);
     assert!(count_prompt_commits(second, third, "forwarded by another").await <= 1);
@@ -54,7 +56,7 @@ async fn follower_gets_a_notice_only_if_something_waits_there() {
     let waiter = second.consensus.reads().watch_applied();
     assert_eq!(count_prompt_commits(leader, second, "awaited").await, 10);
     drop(waiter);
-    second.consensus.reads().keep_current();
+    second.consensus.reads().catch_up().await;
     assert_eq!(count_prompt_commits(leader, second, "read").await, 10);
 
     sleep(Duration::from_millis(110)).await;
@@ -64,8 +66,13 @@ async fn follower_gets_a_notice_only_if_something_waits_there() {
 
 #[tokio::test(start_paused = true)]
 async fn no_notice_is_declined_while_a_member_may_be_older() {
-    let cluster = start_at_level(levels::DECLINED_NOTICES - 1).await;
+    let mut cluster = start_at_level(levels::DECLINED_NOTICES - 1).await;
+    // This member later gets entries that are committed already.
+    cluster.stop_member(3).await;
     assert_eq!(count_prompt_commits(&cluster.nodes[&1], &cluster.nodes[&2], "unwatched").await, 10);
+    cluster.start_member(3).await;
+    cluster.nodes[&3].consensus.read_barrier(LONG).await.unwrap();
+    assert!(!cluster.net.has_declined_notice.load(Ordering::Relaxed));
     cluster.stop().await;
 }
 

@@ -1,7 +1,7 @@
 //! Three members over an in-memory transport.
 
 use super::*;
-use crate::protocol::message::Call;
+use crate::protocol::message::{AppendAnswer, Call};
 use crate::protocol::types::Types;
 use crate::protocol::wire;
 use futures_util::StreamExt;
@@ -10,6 +10,7 @@ use futures_util::stream::BoxStream;
 use openraft::ChangeMembers;
 use openraft::raft::AppendEntriesRequest;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use tenure_model::codec;
 use tokio::sync::watch;
 
@@ -31,6 +32,7 @@ pub struct Net {
     pub(super) streams_opened: Mutex<Vec<Peer>>,
     /// The appends that a follower could not safely have applied.
     pub(super) wrong_appends: Mutex<Vec<String>>,
+    pub(super) has_declined_notice: AtomicBool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -136,6 +138,10 @@ impl Transport for MemoryTransport {
             });
             let answers = member.responder().answer_stream(lane, requests.boxed());
             let back = answers.then(move |answer| {
+                if let (Lane::Append, Ok(answer)) = (lane, &answer) {
+                    let AppendAnswer { declines_notice, .. } = codec::decode("answer", answer).unwrap();
+                    wire.net.has_declined_notice.fetch_or(declines_notice, Ordering::Relaxed);
+                }
                 let wire = wire.clone();
                 async move {
                     wire.net.wait_until_released(Direction::Response { from: peer.id, to: wire.from }).await;

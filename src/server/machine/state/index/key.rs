@@ -194,7 +194,7 @@ impl KeyRecord {
         self.with_details(details, self.has_lease_changed)
     }
 
-    /// Returns a copy attached to a different lease. The cached value carries over.
+    /// Returns a copy attached to this lease, which counts as changed even if it is the same. The cached value carries over.
     pub(crate) fn with_lease(&self, lease: LeaseId) -> Self {
         self.with_details(Details { lease, ..self.details().clone() }, true)
     }

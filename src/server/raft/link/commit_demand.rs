@@ -1,10 +1,11 @@
 //! Decides on a follower whether anything waits there for an entry to be committed.
 //!
-//! If nothing does, its acknowledgement declines the commit notice (`link::commit_notices`), and it learns of the commit
+//! If nothing does, its acknowledgement declines the commit notice (`commit_notices`), and it learns of the commit
 //! with the next append or heartbeat. Invariant: no answer's correctness depends on this, because a follower may always
 //! lag. This module must not know who waits.
 
-use crate::handle::replica::Replica;
+use crate::link::Link;
+use crate::proposals::batcher::Batcher;
 use crate::protocol::entry::Entry;
 use crate::protocol::types::{Payload, Types};
 use openraft::raft::AppendEntriesRequest;
@@ -18,7 +19,7 @@ const INSPECTED_BYTES_MAX: usize = 4 << 10;
 const ENTRIES_AFTER_READ: u32 = 64;
 
 #[derive(Debug, Default)]
-pub(super) struct CommitDemand {
+pub(crate) struct CommitDemand {
     /// How many more entries count as awaited, whatever they write.
     awaited_entries: AtomicU32,
     /// The index of the last entry whose notice was declined, or 0.
@@ -26,15 +27,15 @@ pub(super) struct CommitDemand {
 }
 
 impl CommitDemand {
-    pub(super) fn record_read(&self) {
+    pub(crate) fn record_read(&self) {
         self.awaited_entries.store(ENTRIES_AFTER_READ, Ordering::Relaxed);
     }
 
-    pub(super) fn find_declined(&self) -> Option<u64> {
+    pub(crate) fn find_declined(&self) -> Option<u64> {
         Some(self.declined.load(Ordering::Relaxed)).filter(|index| *index > 0)
     }
 
-    pub(super) fn forget_declined(&self, index: u64) {
+    pub(crate) fn forget_declined(&self, index: u64) {
         self.declined.compare_exchange(index, 0, Ordering::Relaxed, Ordering::Relaxed).ok();
     }
 
@@ -45,37 +46,43 @@ impl CommitDemand {
 
 /// Follows the appends of one stream.
 #[derive(Debug, Default)]
-pub(super) struct AwaitedEntries {
+pub(crate) struct AwaitedEntries {
     /// The first append counts as awaited, because it stands for those of earlier streams.
-    last_index: Option<u64>,
+    last_awaited: Option<u64>,
 }
 
 impl AwaitedEntries {
     /// Returns whether to decline the notices for all entries so far, or `None` if the append brings no entry.
-    pub(super) fn judge_append(&mut self, replica: &Replica, append: &AppendEntriesRequest<Types>) -> Option<bool> {
+    pub(crate) fn judge_append(
+        &mut self,
+        link: &Link,
+        batcher: &Batcher,
+        append: &AppendEntriesRequest<Types>,
+    ) -> Option<bool> {
         let index = append.entries.last()?.log_id.index;
-        if self.last_index.is_none() || is_awaited(replica, &append.entries) {
-            self.last_index = Some(index);
+        if self.last_awaited.is_none() || is_awaited(link, batcher, &append.entries) {
+            self.last_awaited = Some(index);
         }
-        let is_declined = self.last_index <= append.leader_commit.map(|committed| committed.index);
+        let has_all_awaited_commits = self.last_awaited <= append.leader_commit.map(|committed| committed.index);
+        // The leader of an earlier release could not decode such an acknowledgement.
+        let is_declined = has_all_awaited_commits && link.applier.feature_level() >= levels::DECLINED_NOTICES;
         if is_declined {
-            replica.commit_demand.declined.store(index, Ordering::Relaxed);
+            link.commit_demand.declined.store(index, Ordering::Relaxed);
         }
         Some(is_declined)
     }
 }
 
-fn is_awaited(replica: &Replica, entries: &[Entry]) -> bool {
-    let applier = &replica.link.applier;
+fn is_awaited(link: &Link, batcher: &Batcher, entries: &[Entry]) -> bool {
+    let applier = &link.applier;
     let [Entry { payload: Payload::Normal(batch), .. }] = entries else { return true };
     // Writers under a schema wait for each other's writes.
     let is_unseen = |Proposal { namespace, command, check, .. }: &Proposal| {
         check.is_none() && command.only_sets_keys(&|key| !applier.is_watched(*namespace, key))
     };
-    replica.commit_demand.take_awaited_entry()
+    link.commit_demand.take_awaited_entry()
         || batch.bytes.len() > INSPECTED_BYTES_MAX
         || applier.is_progress_awaited()
-        || replica.batcher.has_batch_in_flight()
-        || applier.feature_level() < levels::DECLINED_NOTICES
+        || batcher.has_batch_in_flight()
         || !Batch::decode(&batch.bytes).is_ok_and(|batch| batch.proposals.iter().all(is_unseen))
 }
