@@ -54,6 +54,13 @@ pub fn host_time() -> Duration {
     clock_gettime(clock).try_into().unwrap_or_default()
 }
 
+/// Returns a deadline for a library that reads the real clock itself.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "the one home of the real clock")]
+pub fn instant_after(wait: Duration) -> Instant {
+    Instant::now() + wait
+}
+
 /// A clock for tests, which only moves when it is advanced explicitly.
 #[derive(Debug)]
 pub struct ManualClock {

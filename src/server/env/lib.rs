@@ -14,7 +14,7 @@ mod timer_grid;
 
 pub use background_priority::block_in_place_if;
 pub use background_priority::{sync_then_pause, yield_if_background};
-pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, parse_timestamp};
+pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, instant_after, parse_timestamp};
 pub use duration::{parse_duration, parse_lifetime};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy, draw_secret};
 pub use files::read_small_file;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use similar::algorithms::{Capture, Compact, Replace, myers};
 use std::collections::BTreeSet;
+use std::time::Duration;
 use tenure_shell::exit::{CliError, NOT_FOUND};
 use tenure_shell::folders::folder_hint;
 use tenure_shell::output::units::format_size;
@@ -16,6 +17,8 @@ use tenure_shell::session::{Session, print_note, print_warning};
 
 const PAGE_MAX: u64 = 1000;
 const CONTEXT_LINES: usize = 3;
+/// Finding the shortest diff can take quadratic time. After this long, the rest is shown as removed and added.
+const DIFF_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Deserialize)]
 struct HistoryPage {
@@ -257,7 +260,8 @@ fn diff_lines(before: &[u8], after: &[u8]) -> Vec<String> {
     let [before, after] = [before_text, after_text].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
     // `similar`'s other entry points would compile all of its algorithms, which is over a megabyte of code.
     let mut found = Compact::new(Replace::new(Capture::new()), &before, &after);
-    let Ok(()) = myers::diff(&mut found, &before, 0..before.len(), &after, 0..after.len());
+    let deadline = Some(tenure_env::instant_after(DIFF_TIMEOUT));
+    let Ok(()) = myers::diff_deadline(&mut found, &before, 0..before.len(), &after, 0..after.len(), deadline);
     let hunks = similar::group_diff_ops(found.into_inner().into_inner().into_ops(), CONTEXT_LINES);
     let said = hunks.iter().flatten().flat_map(|op| op.iter_changes(&before, &after)).map(|line| {
         let (sign, text) = (line.tag(), line.value());
