@@ -192,10 +192,7 @@ impl Link {
 
     pub(crate) fn record_false_suspicion(&self, finding: &str) {
         if let Some(period) = self.suspicion.lock().record_false_suspicion(self.leader_contact.clock.monotonic()) {
-            tracing::info!(
-                for_s = period.as_secs(),
-                "{finding}: giving leaders and disks their longest time for a while"
-            );
+            tracing::info!(for_s = period.as_secs(), "{finding}: early failover is off for a while");
         }
     }
 

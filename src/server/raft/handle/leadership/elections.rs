@@ -108,7 +108,7 @@ impl Elections {
                 }
             };
             if timeout(patience, answered).await.is_ok() {
-                link.record_false_suspicion("the former leader was only held up");
+                link.record_false_suspicion(&format!("the suspected leader {} was slow, not dead", leader.member.name));
             }
         });
     }

@@ -49,7 +49,7 @@ pub(in crate::handle) async fn run(replica: Arc<Replica>, leadership: Arc<Leader
         let until_stalled = (options.election_max * 2).saturating_sub(entry.submitted_at.elapsed());
         let flush = timeout(until_stalled, flushes.wait_for_index(entry.index));
         if tokio::join!(leadership.transfer(), flush).1.is_ok() {
-            link.record_false_suspicion("the log's disk was only slow");
+            link.record_false_suspicion("the log's disk was slow, not hung");
         }
         // The watchdog repeats a transfer that has failed.
         flushes.wait_for_index(entry.index).await;
